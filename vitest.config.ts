@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { EVENTUALLY } from './packages/core/test/support/waiting.js'
 import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
 import { filesOf, testFiles } from './scripts/test-tiers.mjs'
 import { timesReporter } from './scripts/vitest-times.mjs'
@@ -39,7 +40,7 @@ export default defineConfig({
     sequence: { sequencer: LongFirst },
     testTimeout: testLimitMs(process.env),
     hookTimeout: USUAL_LIMIT_MS,
-    expect: { poll: { timeout: USUAL_LIMIT_MS / 3 } },
+    expect: { poll: { timeout: EVENTUALLY.timeout } },
     reporters: ['default', 'json', timesReporter(tier)],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },
     // Test the published code: Node itself loads the built files once per process, in both tests and workers.

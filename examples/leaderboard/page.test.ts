@@ -103,7 +103,7 @@ describe.skipIf(!hasChromium)('the leaderboard page in a browser (skipped withou
         page.tell.show(places)
         const players = places.map(({ player }) => player)
         const textsShown = async () => (await boxesOf(view)).map(({ text }) => text)
-        await expect.poll(textsShown, { timeout: 60_000 }).toEqual(expect.arrayContaining(players.filter(Boolean)))
+        await expect.poll(textsShown).toEqual(expect.arrayContaining(players.filter(Boolean)))
 
         const boxes = await boxesOf(view)
         const covered = boxes.flatMap((box, index) =>

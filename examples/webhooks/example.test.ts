@@ -11,7 +11,7 @@ import { hasChromium, launchChromium } from '../support/chromium.js'
 import { copied } from '../support/copied.js'
 import type { Message } from './inbox.js'
 
-const WAIT = { timeout: 120_000, interval: 20 }
+const WAIT = { timeout: 300_000, interval: 20 }
 
 /** Node 20 cannot strip types. */
 const TYPES = Reflect.get(process.features, 'typescript') ? [] : ['--import', 'tsx']

@@ -29,7 +29,7 @@ test.each(['the entity type', 'the log'])(
       .get('a')
       .ask.with({ ...PATIENT, id: 'payment' })
       .pay('b')
-    await expect.poll(() => waiting.length, PATIENT).toBe(1)
+    await expect.poll(() => waiting.length).toBe(1)
     const closing = (what === 'the log' ? walrus : accounts).close()
     await expect(accounts.get('c').ask.receive()).rejects.toMatchObject({ code: 'CLOSED' })
     waiting[0]()

@@ -287,7 +287,7 @@ describe('failure isolation between entities', () => {
     })
     expect(await tallies.get('b').ask.sum()).toBe(0)
     isBroken = false
-    await expect.poll(() => tallies.get('a').ask.sum(), PATIENT).toBe(0)
+    await expect.poll(() => tallies.get('a').ask.sum()).toBe(0)
   })
 
   test('if apply throws on an old event, the checkpoint advances and the event is kept until apply is fixed', async () => {
@@ -320,7 +320,7 @@ describe('failure isolation between entities', () => {
     expect(await fixed.get('poisoned').ask.add(1)).toBe(14)
     await fixed.close()
     const events = await walrus.topic('tallies')
-    await expect.poll(() => events.offsets()[0].first, PATIENT).toBe(203)
+    await expect.poll(() => events.offsets()[0].first).toBe(203)
   })
 
   test('if the state cannot be stored, the entity is rebuilt from its events', async () => {
@@ -433,7 +433,7 @@ describe('entities on several threads', () => {
     const joining = walrus.entities((await import('../workers/entity-customer.js')).default, { topic: 'customers' })
     await payWhile(
       expect
-        .poll(async () => (await threads()).size, PATIENT)
+        .poll(async () => (await threads()).size)
         .toBe(3)
         .then(() => joining),
     )

@@ -28,7 +28,7 @@ test('a record that produced no event is not handled twice, even if the next rec
   await producer.append(1000, { key: 'ada', timestamp: 1000 })
   for (const round of ['first', 'again']) {
     const subscription = await walrus.subscribe(payments, accounts, { group: 'booking' })
-    await expect.poll(() => subscription.stats().handled, PATIENT).toBe(2)
+    await expect.poll(() => subscription.stats().handled).toBe(2)
     await subscription.stop()
     expect(await accounts.get('ada').ask.with(PATIENT).balance(), round).toBe(1000)
     await using consumer = payments.consumer('booking')

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineJournaledActor, type SubscribedRecord } from '#actors/index.js'
 import { openLog } from '../log/fixture.js'
-import { PATIENT } from './fixture.js'
 
 test.each(['json', 'msgpack', 'bytes'] as const)(
   'an entity may modify a record from a %s topic, and a retry gets the original',
@@ -24,7 +23,7 @@ test.each(['json', 'msgpack', 'bytes'] as const)(
     await source.producer().append(codec === 'bytes' ? Uint8Array.of(7) : [7], { key: 'a' })
     const entities = await walrus.entities(spoiler, { topic: 'spoilers', partitions: 1 })
     await using subscription = await walrus.subscribe(source, entities, { group: 'g' })
-    await expect.poll(() => subscription.stats().handled, PATIENT).toBe(1)
+    await expect.poll(() => subscription.stats().handled).toBe(1)
     expect(seen).toEqual([
       [97, 7],
       [97, 7],

@@ -383,9 +383,9 @@ describe('a reminder with a calendar', () => {
     const { ask } = (await walrus.entities(definition, { topic: 'billing', partitions: 1 })).get('a')
     const stored = await walrus.storedEntities('billing')
     const error = async () => (await stored.get('a'))?.reminders[0].error
-    await expect.poll(error, PATIENT).toContain('Europe/Atlantis')
+    await expect.poll(error).toContain('Europe/Atlantis')
     expect(await ask.with(PATIENT).invoices()).toEqual(['opened'])
     await ask.with(PATIENT).set({ cron: '0 0 29 2 *' })
-    await expect.poll(() => ask.with(PATIENT).invoices(), PATIENT).toEqual(['opened', '01T00:00'])
+    await expect.poll(() => ask.with(PATIENT).invoices()).toEqual(['opened', '01T00:00'])
   })
 })

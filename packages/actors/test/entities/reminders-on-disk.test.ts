@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { KeyTable } from '#actors/entities/storage/key-table.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { openLog, readAll, temporaryDirectory } from '../log/fixture.js'
 import { PATIENT } from './fixture.js'
 import { diaryOf } from './reminding.js'
@@ -30,7 +31,7 @@ test('reminders and deletions are rebuilt from the events when the states are lo
   const after = await open(await openLog(directory), { replayMax: 2 })
   const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * HOUR_MS)
   try {
-    await vi.waitUntil(() => rung().length > 0, PATIENT)
+    await vi.waitUntil(() => rung().length > 0, EVENTUALLY)
   } finally {
     clock.mockRestore()
   }

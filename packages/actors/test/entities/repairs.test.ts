@@ -5,6 +5,7 @@ import { failureText } from '#actors/entities/entity-errors.js'
 import { RUN_METHOD } from '#actors/entities/storage/reminder-set.js'
 import { defineJournaledActor, Walrus, withTestKit } from '#actors/index.js'
 import { measurementsOf } from '#actors/views/measurements.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { openLog, readAll, temporaryDirectory } from '../log/fixture.js'
 import { openCustomers, PATIENT } from './fixture.js'
 import { diaryOf } from './reminding.js'
@@ -55,8 +56,8 @@ describe('while the entities are running', () => {
     }
     const later = { key: 'b', name: 'later', at: nowMs + HOUR_MS, method: 'ring', args: ['later'] }
     const listed = { pending: 2, failing: 1, overdue: 0, reminders: [failing, later] }
-    await expect.poll(() => reader.reminders(), PATIENT).toStrictEqual(listed)
-    await expect.poll(() => gauges(first), PATIENT).toEqual([1, 0])
+    await expect.poll(() => reader.reminders()).toStrictEqual(listed)
+    await expect.poll(() => gauges(first)).toEqual([1, 0])
     await first.close()
     expect(await reader.reminders()).toStrictEqual(listed)
     expect(await reader.reminders({ only: 'overdue' })).toEqual({ ...listed, reminders: [] })
@@ -64,12 +65,12 @@ describe('while the entities are running', () => {
 
     const [second, starts] = [await openLog(directory), seen.starts]
     await open(second, { partitions: 2 })
-    await expect.poll(() => gauges(second), PATIENT).toEqual([1, 0])
+    await expect.poll(() => gauges(second)).toEqual([1, 0])
     expect(seen.starts).toBe(starts)
     seen.isBroken = false
     expect(await (await second.storedEntities('diaries')).runReminder('a', 'x', PATIENT)).toBe(true)
-    await expect.poll(() => reader.reminders(), PATIENT).toMatchObject({ pending: 1, failing: 0 })
-    await expect.poll(() => gauges(second), PATIENT).toEqual([0, 0])
+    await expect.poll(() => reader.reminders()).toMatchObject({ pending: 1, failing: 0 })
+    await expect.poll(() => gauges(second)).toEqual([0, 0])
     expect(rung()).toEqual(['x', 'x'])
   })
 
@@ -86,7 +87,7 @@ describe('while the entities are running', () => {
     expect(await stored.runReminder('a', 'x', PATIENT)).toBe(true)
     const times = { at: nowMs + 2 * HOUR_MS, lastAt: nowMs + HOUR_MS, everyMs: HOUR_MS, missed: 'one' }
     const next = [{ name: 'x', ...times, method: 'ring', args: ['x'] }]
-    await expect.poll(async () => (await stored.get('a'))?.reminders, PATIENT).toEqual(next)
+    await expect.poll(async () => (await stored.get('a'))?.reminders).toEqual(next)
     await (await open(walrus)).get('a').ask.with(PATIENT).notes()
     expect([rung(), await stored.get('b')]).toEqual([['x'], undefined])
   })
@@ -102,17 +103,17 @@ describe('while the entities are running', () => {
     const diaries = await open(walrus, { awakeMax: 1 })
     await diaries.get('b').ask.with(PATIENT).set('y', { afterMs: 1 })
     await diaries.get('a').ask.with(PATIENT).set('x', { afterMs: 0 })
-    await vi.waitUntil(() => rung().length > 0, PATIENT)
+    await vi.waitUntil(() => rung().length > 0, EVENTUALLY)
     const stored = await walrus.storedEntities('diaries')
     expect([await stored.runReminder('a', 'x', PATIENT), await gauges(walrus)]).toEqual([true, [0, 0]])
     moveTo(62_000)
-    await expect.poll(() => gauges(walrus), PATIENT).toEqual([0, 2])
+    await expect.poll(() => gauges(walrus)).toEqual([0, 2])
     expect(await stored.reminders({ only: 'overdue' })).toMatchObject({
       overdue: 2,
       reminders: [{ key: 'a' }, { key: 'b' }],
     })
     release()
-    await expect.poll(() => stored.reminders(), PATIENT).toMatchObject({ pending: 0 })
+    await expect.poll(() => stored.reminders()).toMatchObject({ pending: 0 })
     expect(rung()).toEqual(['x', 'y'])
   })
 
@@ -168,7 +169,7 @@ describe('while the entity type is not running', () => {
     ])
     expect([rung(), await stored.delete('b', PATIENT)]).toEqual([[], false])
     const diaries = await open(walrus)
-    await expect.poll(() => diaries.get('a').ask.with(PATIENT).notes(), PATIENT).toEqual(['set a', 'a'])
+    await expect.poll(() => diaries.get('a').ask.with(PATIENT).notes()).toEqual(['set a', 'a'])
     expect(
       await diaries
         .get('b')

@@ -12,7 +12,7 @@ test('entities handle the new records of a source topic that has lost its tail',
     await payments.producer().appendBatch(cents, { key: 'ada' })
     const customers = await openCustomers(walrus, { partitions: 1, threads: 1 })
     const subscription = await walrus.subscribe(payments, customers, { group: 'spending' })
-    await expect.poll(() => subscription.stats().handled, PATIENT).toBe(cents.length)
+    await expect.poll(() => subscription.stats().handled).toBe(cents.length)
     const state = await customers.get('ada').ask.with(PATIENT).look()
     await subscription.stop()
     await walrus.close()

@@ -21,14 +21,14 @@ test("an uncaught error fails the entity that caused it, and does not affect ano
   const { ask, warnings } = await setUp()
   const thread = await ask('one').thread()
   await ask('one').rejectAndReturn()
-  await expect.poll(warnings, PATIENT).toMatch(/an entity of careless .*an untraced rejection/)
+  await expect.poll(warnings).toMatch(/an entity of careless .*an untraced rejection/)
   const waiting = ask('other').wait()
   await expect(ask('one').reject()).rejects.toMatchObject({ cause: { message: 'a stray rejection' } })
   await expect(ask('one').throwLater()).rejects.toMatchObject({ cause: { message: 'a stray exception' } })
   await ask('one').go()
   await waiting
   expect(await ask('one').thread()).toBe(thread)
-  await expect.poll(warnings, PATIENT).toMatch(/"one" .*a stray rejection\n.*"one" .*a stray exception/)
+  await expect.poll(warnings).toMatch(/"one" .*a stray rejection\n.*"one" .*a stray exception/)
 })
 
 test('an entity type survives any number of thread exits, and only the record that causes them becomes a dead letter', async () => {
@@ -39,7 +39,7 @@ test('an entity type survives any number of thread exits, and only the record th
   // Three attempts kill the thread nine times, which is one more than an actor's restart limit.
   const options = { group: 'billing', retryMs: [0, 0], deadLetters: 'dead' }
   const subscription = await walrus.subscribe('payments', entities, options)
-  await expect.poll(() => subscription.lag(), { timeout: 100_000 }).toBe(0)
+  await expect.poll(() => subscription.lag()).toBe(0)
   expect((await readAll(await walrus.topic('dead'))).map(({ value }) => value)).toEqual(['bad'])
   expect(await Promise.all(keys.map((key) => ask(key).count()))).toEqual(keys.map((_, index) => Math.min(index, 1)))
   expect(warnings()).toMatch(/entities of careless has ended, and will be restarted: .*code 7/)

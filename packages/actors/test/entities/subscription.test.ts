@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { defineJournaledActor, type SubscribedRecord } from '#actors/index.js'
 import { expectRefusal, openLog, readAll } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
-import { openCustomers, PATIENT } from './fixture.js'
+import { openCustomers } from './fixture.js'
 
 const shared = sharedLog()
 
@@ -21,7 +21,7 @@ test('each record goes to the entity for its key, and is applied once even if it
   for (const round of ['first', 'again']) {
     const customers = await openCustomers(walrus, options)
     const subscription = await walrus.subscribe(payments.name, customers, { group: 'spending' })
-    await expect.poll(() => subscription.stats().handled, PATIENT).toBe(60)
+    await expect.poll(() => subscription.stats().handled).toBe(60)
     expect(await subscription.lag()).toBe(0)
     expect((await walrus.inspect()).subscriptions).toMatchObject([{ group: 'spending', delivered: 60, lag: 0 }])
     expect(await subscription.stop()).toEqual({ reason: 'stopped' })
@@ -68,12 +68,10 @@ test('a failing record blocks only its own key, until it is handled', async () =
     { topic: newName(), partitions: 1, supervision },
   )
   await using subscription = await shared().subscribe(payments, picky, { group: 'picky' })
-  await expect
-    .poll(() => subscription.stats().handled === 4 && subscription.stats().redelivered > 0, PATIENT)
-    .toBe(true)
+  await expect.poll(() => subscription.stats().handled === 4 && subscription.stats().redelivered > 0).toBe(true)
   expect(await picky.get('a').ask.seen()).toEqual([1])
   isBroken = false
-  await expect.poll(() => picky.get('a').ask.seen(), PATIENT).toEqual([1, 13, 2])
+  await expect.poll(() => picky.get('a').ask.seen()).toEqual([1, 13, 2])
 })
 
 test('a record with no key or no attempts left becomes a dead letter, or ends the subscription if there is no dead-letter topic', async () => {
@@ -91,7 +89,7 @@ test('a record with no key or no attempts left becomes a dead letter, or ends th
   expect(await strict.ended).toMatchObject({ reason: 'failed', error: { code: 'INVALID_ARGUMENT', field: 'key' } })
   const deadLetters = newName()
   await using subscription = await walrus.subscribe(payments, picky, { group: 'picky', retryMs: [0], deadLetters })
-  await expect.poll(() => subscription.lag(), PATIENT).toBe(0)
+  await expect.poll(() => subscription.lag()).toBe(0)
   expect(await picky.get('a').ask.seen()).toEqual([2])
   expect((await readAll(await walrus.topic(deadLetters))).map(({ value }) => value).sort()).toEqual([1, 13])
   await expectRefusal(walrus.subscribe(payments, picky, { group: 'picky', batch: 1 } as never), 'INVALID_ARGUMENT', {
@@ -110,7 +108,7 @@ test('closing the log ends a subscription without creating dead letters', async 
     { topic: 'picky', partitions: 1 },
   )
   const subscription = await walrus.subscribe(payments, picky, { group: 'picky', retryMs: [], deadLetters: 'dead' })
-  await expect.poll(() => subscription.stats().handled, { ...PATIENT, interval: 1 }).toBeGreaterThan(0)
+  await expect.poll(() => subscription.stats().handled, { interval: 1 }).toBeGreaterThan(0)
   await walrus.close()
   expect(await subscription.ended).toMatchObject({ reason: 'closed' })
   const reopened = await openLog(`${walrus.directory}/..`)

@@ -118,7 +118,7 @@ test('segments with large replies are deleted, and their message ids are remembe
   await first.close()
   const directory = path.join(walrus.directory, 'texts.answers', '0')
   const segments = () => fs.readdirSync(directory).filter((name) => name.endsWith('.log'))
-  await expect.poll(() => Math.min(...segments().map((name) => Number.parseInt(name, 10))), PATIENT).toBeGreaterThan(25)
+  await expect.poll(() => Math.min(...segments().map((name) => Number.parseInt(name, 10)))).toBeGreaterThan(25)
   const second = await walrus.entities(definition, options)
   expect(
     await second

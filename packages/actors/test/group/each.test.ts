@@ -9,6 +9,7 @@ import {
   type Topic,
   Walrus,
 } from '#actors/index.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { errorOf, expectRefusal, openLog, readAll, sendAll, temporaryDirectory } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
 
@@ -56,8 +57,7 @@ class Calls {
   }
 }
 
-const until = (check: () => unknown): Promise<void> =>
-  vi.waitFor(async () => void (await check()), { timeout: 60_000, interval: 5 })
+const until = (check: () => unknown): Promise<void> => vi.waitFor(async () => void (await check()), EVENTUALLY)
 const groupOf = async (topic: Topic<string>) => (await topic.stats()).groups[0]
 const HOUR_MS = 3_600_000
 

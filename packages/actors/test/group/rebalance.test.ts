@@ -8,11 +8,11 @@ import { partitionSignalOf } from '#actors/log/groups/each/call-signals.js'
 import type { Deliver } from '#actors/log/groups/each/each-options.js'
 import type { Topic } from '#actors/log/topic.js'
 import { Walrus } from '#actors/walrus/walrus.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { expectRefusal } from '../log/fixture.js'
 import { newName } from '../shared-log.js'
 
-const until = (check: () => unknown): Promise<void> =>
-  vi.waitFor(async () => void (await check()), { timeout: 60_000, interval: 5 })
+const until = (check: () => unknown): Promise<void> => vi.waitFor(async () => void (await check()), EVENTUALLY)
 
 // The log is opened from the unbundled modules, so that spies on `GroupService` take effect.
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-rebalance-'))

@@ -3,10 +3,10 @@ import { cpSync, readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type OpenOptions, type Topic, Walrus } from '#actors/index.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { readValues, runProcess, startProcess, temporaryDirectory } from '../log/fixture.js'
 
 const YEAR_MS = 365 * 24 * 3_600_000
-const WAIT = { timeout: 50_000, interval: 20 }
 
 async function open(directory: string, options: OpenOptions = {}) {
   const walrus = await Walrus.open(directory, { writerThreadsMax: 1, ...options })
@@ -15,7 +15,7 @@ async function open(directory: string, options: OpenOptions = {}) {
 }
 
 const untilPending = (topic: Topic, count: number): Promise<void> =>
-  vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), WAIT)
+  vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), EVENTUALLY)
 
 describe('scheduled records on one host', () => {
   test('are appended once and in order after earlier processes were killed at various points', async () => {
@@ -87,7 +87,7 @@ describe('scheduled records on one host', () => {
       await mails.unschedule((await mails.schedule('x'.repeat(3_000_000), { afterMs: YEAR_MS })).id)
     const segments = () =>
       readdirSync(path.join(directory, 'default/__walrus_scheduled/0')).filter((n) => n.endsWith('.log'))
-    await vi.waitFor(() => expect(segments().map((name) => Number.parseInt(name, 10))).not.toContain(0), WAIT)
+    await vi.waitFor(() => expect(segments().map((name) => Number.parseInt(name, 10))).not.toContain(0), EVENTUALLY)
     await walrus.close()
     expect(await (await open(directory)).mails.unschedule(id)).toBe(true)
   })
@@ -102,7 +102,7 @@ describe('scheduled records on one host', () => {
     await walrus.topic('taken', { owner: 'journal' })
     const now = vi.spyOn(Date, 'now').mockReturnValue(dueMs)
     onTestFinished(() => now.mockRestore())
-    await vi.waitFor(() => expect(String(warn.mock.calls)).toContain('holds the state of actors'), WAIT)
+    await vi.waitFor(() => expect(String(warn.mock.calls)).toContain('holds the state of actors'), EVENTUALLY)
     expect(await readValues(topic)).toEqual([])
   })
 

@@ -472,7 +472,7 @@ test.each(['evented', 'blocking'] as const)('a thread exports its batched spans 
   const actor = (await walrus.spawn(url, { placement: 'pinned', loop, args: file })) as ActorRef<{ work(): void }>
   await sdk.request('request', () => actor.ask.with({ timeout: 60_000 }).work())
   await walrus.stop(actor)
-  await expect.poll(() => existsSync(file) && readFileSync(file, 'utf8'), { timeout: 60_000 }).toBe('process work')
+  await expect.poll(() => existsSync(file) && readFileSync(file, 'utf8')).toBe('process work')
 })
 
 test('without an SDK, no OpenTelemetry module is loaded, no header is added, and no context is tracked', () => {

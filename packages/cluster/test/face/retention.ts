@@ -3,6 +3,7 @@ import path from 'node:path'
 import type { Topic } from '@walrus-log/actors'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { walrus as command } from '../../../command/test/support/walrus-command.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { TextConnection } from '../support/text-connection.js'
 import { appendNumbers, type ClusterHost, type Host, numbers, valuesOf } from './hosts.js'
@@ -10,7 +11,7 @@ import { appendNumbers, type ClusterHost, type Host, numbers, valuesOf } from '.
 const SMALL = { codec: 'json', segmentEntries: 10 } as const
 const UNKNOWN = { code: 'UNKNOWN_TOPIC' }
 
-const until = (check: () => Promise<void> | void): Promise<void> => vi.waitFor(check, { timeout: 50_000, interval: 50 })
+const until = (check: () => Promise<void> | void): Promise<void> => vi.waitFor(check, EVENTUALLY)
 
 /** Appends in batches of ten, so that each batch fills a segment. */
 async function appendTens(topic: Topic<number>, from: number, to: number, keys = 0): Promise<void> {

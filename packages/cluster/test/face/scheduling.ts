@@ -1,12 +1,13 @@
 import { partitionOfKey, type Scheduled, type Topic } from '@walrus-log/actors'
 import { expect, test, vi } from 'vitest'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { type Host, numbers, uses, valuesOf } from './hosts.js'
 
 const JSON_CODEC = { codec: 'json' } as const
 const HOUR_MS = 3_600_000
 
 const untilPending = (topic: Topic, count: number): Promise<void> =>
-  vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), { timeout: 50_000, interval: 20 })
+  vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), EVENTUALLY)
 
 const listed = ({ id, dueMs }: Scheduled): Scheduled => ({ id, dueMs })
 

@@ -84,7 +84,7 @@ export function storedEntityTests(host: Host): void {
       await stored.runReminder('ada', 'charge', PATIENT),
       await stored.runReminder('ada', 'other', PATIENT),
     ]).toEqual([true, false])
-    await expect.poll(() => bills.get('ada').ask.with(PATIENT).total(), PATIENT).toBe(5)
+    await expect.poll(() => bills.get('ada').ask.with(PATIENT).total()).toBe(5)
     expect([await stored.delete('ada', PATIENT), await stored.delete('ada', PATIENT)]).toEqual([true, false])
     expect(await bills.get('ada').ask.with(PATIENT).total()).toBe(0)
     await bills.close()

@@ -3,6 +3,7 @@ import { loadState } from '@walrus-log/core'
 import { expect, test, vi } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers, programUrl, sorted } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -14,7 +15,7 @@ test('a consumer group and a scan read records that exist only in the object sto
   const topic = await node.topic<number>('trips', { codec: 'json', segmentEntries: 50, localRetention: { bytes: 0 } })
   for (let from = 0; from < 500; from += 50) await appendNumbers(topic, from, from + 50)
   const firstOnDisk = (): number => loadState(thisMachine.fs, path.join(dataDir, 'node-1/trips/0')).offsetFirst
-  await vi.waitFor(() => expect(firstOnDisk()).toBeGreaterThanOrEqual(350), { timeout: 60_000 })
+  await vi.waitFor(() => expect(firstOnDisk()).toBeGreaterThanOrEqual(350), EVENTUALLY)
 
   const consumed: number[] = []
   const first = topic.consumer('billing', { follow: false })

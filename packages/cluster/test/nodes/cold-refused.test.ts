@@ -3,6 +3,7 @@ import { loadState } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { startFaultProxy } from '../../../store/test/support/fault-proxy.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers } from '../face/hosts.js'
@@ -18,7 +19,7 @@ test('a consumer backs off between reads that the store refuses, and misses no r
   const topic = await node.topic<number>('trips', { codec: 'json', segmentEntries: 50, localRetention: { bytes: 0 } })
   for (let from = 0; from < 200; from += 50) await appendNumbers(topic, from, from + 50)
   const firstOnDisk = (): number => loadState(thisMachine.fs, path.join(dataDir, 'node-1/trips/0')).offsetFirst
-  await vi.waitFor(() => expect(firstOnDisk()).toBeGreaterThanOrEqual(50), { timeout: 60_000 })
+  await vi.waitFor(() => expect(firstOnDisk()).toBeGreaterThanOrEqual(50), EVENTUALLY)
 
   // The uploader may still be reading back later objects. Only the consumer reads the first one.
   const firstObject = `/topics/trips/0/${'0'.repeat(16)}.`

@@ -6,6 +6,7 @@ import { Cluster, type JoinOptions } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
 import { folderId } from '#cluster/node/tier/open-bucket.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -32,12 +33,12 @@ test('real nodes move segments to a real store, and a node that joins later serv
     localRetention: { bytes: 0 },
   })
   for (let from = 0; from < 1000; from += 50) await appendNumbers(topic, from, from + 50)
-  await vi.waitFor(() => expect(firstOn(1)).toBeGreaterThanOrEqual(850), { timeout: 60_000 })
+  await vi.waitFor(() => expect(firstOn(1)).toBeGreaterThanOrEqual(850), EVENTUALLY)
 
   const member = { nodeId: 2, join: [one.addresses.raft] }
   await expect(join({ ...member, store: undefined })).rejects.toThrow('start node 2 with that store')
   const two = await join(member)
-  await vi.waitFor(() => expect(firstOn(2)).toBeGreaterThanOrEqual(850), { timeout: 60_000 })
+  await vi.waitFor(() => expect(firstOn(2)).toBeGreaterThanOrEqual(850), EVENTUALLY)
   expect(await valuesOf(await two.topic('trips'))).toEqual(numbers(0, 1000))
 })
 

@@ -9,12 +9,12 @@ import { caCertificateOf } from '#cluster/security/certificates.js'
 import { caKeyOf, makeSecret } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'
 import { TextClient } from '#cluster/text/text-client.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { clientPort, greetingOf, linkedNode } from './dialled-node.js'
 
 // Tests of dialling with real TLS on loopback.
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 }
-const SOON = { timeout: 20_000, interval: 10 }
 const [secret, other] = [makeSecret(), makeSecret()]
 const token = makeToken('app', caKeyOf(secret))
 
@@ -35,18 +35,18 @@ test('nodes connect using the secret line that they have in common, and a silent
   const one = await node(1, [other, secret], false, { ...thisMachine, nowMs: () => thisMachine.nowMs() + laterMs })
   const two = await node(2, [secret])
   one.links.setAddresses(new Map([[2, two.address]]))
-  await vi.waitFor(() => expect(one.links.counts).toEqual({ secure: 2, plain: 0 }), SOON)
-  expect(await one.links.to(2, SOON.timeout).nodes()).toEqual([])
+  await vi.waitFor(() => expect(one.links.counts).toEqual({ secure: 2, plain: 0 }), EVENTUALLY)
+  expect(await one.links.to(2, EVENTUALLY.timeout).nodes()).toEqual([])
   laterMs = 6000
   one.links.renew(2)
   expect(one.links.isConnected(2)).toBe(false)
-  await vi.waitFor(() => expect(one.links.isConnected(2)).toBe(true), SOON)
+  await vi.waitFor(() => expect(one.links.isConnected(2)).toBe(true), EVENTUALLY)
 })
 
 test('a node cannot join with another secret, or without one', async () => {
   const member = await node(2, [secret])
   const join = async (secrets: string[]) =>
-    (await node(1, secrets, true)).links.at(member.address, { timeoutMs: SOON.timeout }).nodes()
+    (await node(1, secrets, true)).links.at(member.address, { timeoutMs: EVENTUALLY.timeout }).nodes()
   await expect(join([other])).rejects.toThrow(/^UNTRUSTED_NODE: .* does not have this node's secret/)
   await expect(join([])).rejects.toThrow(/^UNAUTHENTICATED: .* start the node with --secret-file/)
   await expect(CLIENTS.binary(member.address, { secret })).rejects.toThrow('connect to its client port')
@@ -62,12 +62,12 @@ test('a node falls back to plain TCP for a peer without a secret, including an o
   const [one, two] = [await node(1, [secret], true), await node(2, [])]
   const addresses = [two.address, { ...ANY_PORT, port: (released.address() as AddressInfo).port }]
   one.links.setAddresses(new Map(addresses.map((address, index) => [index + 2, address])))
-  await vi.waitFor(() => expect(one.links.counts).toEqual({ secure: 0, plain: 4 }), SOON)
+  await vi.waitFor(() => expect(one.links.counts).toEqual({ secure: 0, plain: 4 }), EVENTUALLY)
 })
 
 const CLIENTS = {
   binary: (address: typeof ANY_PORT, credentials: Credentials) =>
-    clusterAt(address, undefined, SOON.timeout, undefined, credentials).nodes(),
+    clusterAt(address, undefined, EVENTUALLY.timeout, undefined, credentials).nodes(),
   text: async (address: typeof ANY_PORT, credentials: Credentials) => {
     const client = await TextClient.connect(address, credentials)
     onTestFinished(() => client.close())

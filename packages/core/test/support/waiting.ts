@@ -14,6 +14,9 @@ export async function waiting<Result>(what: string, promise: Promise<Result>): P
   }
 }
 
+/** Options for `vi.waitFor` and `vi.waitUntil`, whose default limit is one second. The limit only catches hangs, and is also that of `expect.poll`. */
+export const EVENTUALLY = { timeout: 300_000, interval: 10 }
+
 /** Polls until the condition is true. */
 export function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   const poll = async (): Promise<void> => {

@@ -33,7 +33,7 @@ async function start(place: string, options: OpenOptions) {
     return [appended, await ask.ticks()]
   }
   const timesUntil = async (untilMs: number): Promise<number[][]> => {
-    await expect.poll(async () => (await times()).every((each) => each.at(-1)! >= untilMs), PATIENTLY).toBe(true)
+    await expect.poll(async () => (await times()).every((each) => each.at(-1)! >= untilMs)).toBe(true)
     return times()
   }
   return { walrus, status, timesUntil }
