@@ -137,6 +137,7 @@ export interface Backend {
   alterTopic(name: string, request: TopicRequest, rebase?: (config: TopicConfig) => TopicRequest): Promise<BackendTopic>
   /** Throws if the request needs a feature that this log lacks. Creating or altering a topic makes the same check. */
   checkRequest(request: TopicRequest): void
+  /** Deletes the topic that `topic(name)` returns at the time of the call. Call `refresh` first. */
   deleteTopic(name: string): Promise<void>
 
   /**

@@ -99,3 +99,24 @@ test('a node without a quorum still serves metadata, but reports no change as su
   const { responses } = await done(client.send('DeleteTopics', { topics: [{ name: TOPIC }] }))
   expect(errorName(responses[0].errorCode)).toBe('NOT_CONTROLLER')
 })
+
+test('a node that is cut off does not claim that a deleted topic exists, or that a new one is gone', async () => {
+  const { world, connect, done } = await kafkaScene()
+  const [first, second, stale] = world.nodes
+  const [one, other] = [connect(first), connect(stale)]
+  expect(await done(create(one, 'old', 3))).toBe('NONE')
+  expect((await done(lookUp(other, 'old'))).error).toBe('NONE')
+  const ways = [first, second].flatMap(({ host }) => [`${host}>${stale.host}`, `${stale.host}>${host}`])
+  for (const way of ways) world.net.cut.add(way)
+  await world.pass(5000)
+  const remove = async (client: KafkaClient, topic: object): Promise<string> =>
+    errorName((await client.send('DeleteTopics', { topics: [topic] })).responses[0].errorCode)
+  expect(await done(remove(one, { name: 'old' }))).toBe('NONE')
+  expect(await done(create(one, 'new', 1))).toBe('NONE')
+  const byId = { name: null, topicId: (await done(lookUp(one, 'new'))).topicId }
+  const change = async () => [await done(create(other, 'old', 1)), await done(remove(other, byId))]
+  expect(await change()).toEqual(['NOT_CONTROLLER', 'NOT_CONTROLLER'])
+  for (const way of ways) world.net.cut.delete(way)
+  await world.pass(5000)
+  expect(await change()).toEqual(['NONE', 'NONE'])
+})

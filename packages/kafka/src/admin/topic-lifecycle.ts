@@ -31,12 +31,13 @@ export async function createTopics(
   context: Context,
 ): Promise<Response<'CreateTopics'>> {
   const spend = partitionBudget()
-  await topics.catchUp()
+  const requireFresh = await topics.refresh()
   const names = validateOnly ? topics.backend.topics().map(({ config }) => config.name) : []
   const namesInLowerCase = new Map(names.map((name) => [name.toLowerCase(), name]))
   const create = async (topic: NewTopic): Promise<Item<Response<'CreateTopics'>['topics']>> => {
     const { name } = topic
     requireRight(context, 'create', name)
+    requireFresh()
     topics.requireFree(name)
     const request = newTopicRequest(topics, topic)
     const preview = topics.preview(name, request)
@@ -178,10 +179,11 @@ export async function deleteTopics(
   context: Context,
 ): Promise<Response<'DeleteTopics'>> {
   const wanted = [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))]
-  if (wanted.some(({ name }) => name === null)) await topics.catchUp()
+  const requireFresh = wanted.some(({ name }) => name === null) ? await topics.refresh() : undefined
   const remove = async ({ name, topicId }: Item<typeof wanted>): Promise<{ name: string; topicId: string }> => {
     if ((name === null) === (topicId === ZERO_UUID))
       throw new Refusal(ErrorCode.INVALID_REQUEST, 'give either the name or the id of a topic')
+    requireFresh?.()
     const id = name === null ? Buffer.from(topicId, 'base64url') : undefined
     const found = name ?? topics.backend.topicById(id!)?.config.name
     if (found === undefined) throw unknownId()

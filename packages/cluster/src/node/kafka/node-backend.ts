@@ -166,7 +166,6 @@ export class NodeBackend implements Backend {
   }
 
   async deleteTopic(name: string): Promise<void> {
-    await this.refresh()
     const { createdMs } = this.#require(name).config
     try {
       requireUnowned(this.#node.catalog, name, 'deleting it')
