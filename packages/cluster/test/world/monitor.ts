@@ -1,4 +1,5 @@
 import { pause } from '#cluster/machine.js'
+import { partitionOf } from '#cluster/metadata/catalog.js'
 import { oneOf } from './events.js'
 import type { Rules } from './rules.js'
 import type { World } from './world.js'
@@ -19,7 +20,10 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
     // followers.
     if (status === undefined || world.unpausedMs >= sinceMs) continue
     const up = status.nodes.filter(({ state }) => state === 'up')
+    // The status does not say which of several successive topics with one name it describes.
+    const recreated = [...rules.ends.keys()].map(partitionOf).filter(({ deletions }) => deletions > 0)
     for (const { name, partitions } of status.topics) {
+      if (recreated.some(({ topic }) => topic === name)) continue
       for (const { partition, copies, first, next } of partitions) {
         const key = `${name}/${partition}`
         const last = Math.min(ends.get(key) ?? 0, next ?? 0) - 1
