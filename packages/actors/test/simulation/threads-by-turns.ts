@@ -95,8 +95,9 @@ export class ThreadsByTurns {
     this.#sync = new SyncLoop(memory, 0, 0, this.#disk, sync.port2)
   }
 
-  /** Runs one turn of one side. Returns whether it did any work. */
+  /** Runs one turn of one side, unless that side is in the middle of one. Returns whether it did any work. */
   turn(side: Side): boolean {
+    if (this.#running.includes(side)) return false
     return this.#as(side, () => (side === 'writer' ? this.#writer.turn() : this.#sync.turn()))
   }
 
@@ -128,7 +129,7 @@ export class ThreadsByTurns {
     const other = this.#running.at(-1) === 'writer' ? 'sync' : 'writer'
     for (let rounds = 0; Atomics.load(words, at) === value; rounds++) {
       if (this.#disk.isDead) throw new ThreadsDied('the thread died while waiting')
-      const hasWorked = !this.#running.includes(other) && this.turn(other)
+      const hasWorked = this.turn(other)
       if (hasWorked && rounds < ROUNDS_MAX) continue
       if (timeoutMs !== undefined && rounds < ROUNDS_MAX) return 'timed-out'
       if (Atomics.load(words, at) !== value) break

@@ -25,4 +25,10 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
     )
     expect(failed).toEqual([])
   })
+
+  it('never run a sync turn inside the one that the writer waits for', () => {
+    expect(() =>
+      runWriterStory(SHAPE, 338_826_900, { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }),
+    ).not.toThrow()
+  })
 })
