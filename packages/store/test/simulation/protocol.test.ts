@@ -17,3 +17,7 @@ test('hosts that crash, pause and take over from each other keep one history, an
   )
   expect(failed).toEqual([])
 })
+
+test('a fence that the next writer drops stays for a whole grace period', async () => {
+  await expect(new ProtocolStory(338_826_677).run()).resolves.toBeUndefined()
+})
