@@ -1,12 +1,13 @@
-import { WalrusError } from '@walrus-log/core'
+import { WalrusError, whenAborted } from '@walrus-log/core'
 
 interface Waiting {
   resolve: () => void
   reject: (error: unknown) => void
   /** Whether to reject even if every failure has already been reported by an `append`. */
   mayRepeat: boolean
-  /** If the signal aborts, this call does not receive the result of the flush. */
+  /** If the signal aborts first, this call is rejected with its reason, and leaves the result to the next one. */
   signal?: AbortSignal | undefined
+  unsubscribe?: () => void
 }
 
 /** One producer's pending `flush` calls, and the records rejected since the last completed flush. */
@@ -32,6 +33,8 @@ export class Flushes {
   }
 
   add(waiting: Waiting): void {
+    const { signal, reject } = waiting
+    if (signal) waiting.unsubscribe = whenAborted(signal, () => reject(signal.reason))
     this.#waiting.push(waiting)
   }
 
@@ -48,6 +51,7 @@ export class Flushes {
   /** Completes all pending flushes. Called when every record is settled, or the log has closed. */
   end(): void {
     const waiting = this.#waiting.splice(0)
+    for (const { unsubscribe } of waiting) unsubscribe?.()
     const active = waiting.filter(({ signal }) => !signal?.aborted)
     // All callers have aborted, so keep the error for the next flush.
     if (active.length === 0 && waiting.length > 0) return

@@ -382,7 +382,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     const signal = signalOf(options)
     // The log does not know its idle producers, so it has not closed them.
     if (this.#client.isClosed && !this.hasUnsettled) this.#isClosed = true
-    await unlessAborted(signal, this.#flush(true, signal))
+    await this.#flush(true, signal)
   }
 
   #flush(mayRepeat: boolean, signal?: AbortSignal): Promise<void> {
