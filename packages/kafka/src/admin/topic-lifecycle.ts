@@ -31,13 +31,15 @@ export async function createTopics(
   context: Context,
 ): Promise<Response<'CreateTopics'>> {
   const spend = partitionBudget()
-  const requireFresh = await topics.refresh()
+  // A client takes "it exists" as the end of its change, so that answer must not come from stale metadata.
+  const refreshed = topics.backend.refresh()
+  await Promise.allSettled([refreshed])
   const names = validateOnly ? topics.backend.topics().map(({ config }) => config.name) : []
   const namesInLowerCase = new Map(names.map((name) => [name.toLowerCase(), name]))
   const create = async (topic: NewTopic): Promise<Item<Response<'CreateTopics'>['topics']>> => {
     const { name } = topic
     requireRight(context, 'create', name)
-    requireFresh()
+    await refreshed
     topics.requireFree(name)
     const request = newTopicRequest(topics, topic)
     const preview = topics.preview(name, request)
@@ -179,11 +181,13 @@ export async function deleteTopics(
   context: Context,
 ): Promise<Response<'DeleteTopics'>> {
   const wanted = [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))]
-  const requireFresh = wanted.some(({ name }) => name === null) ? await topics.refresh() : undefined
+  // A client takes an unknown id as a completed deletion, so ids must not be looked up in stale metadata.
+  const refreshed = wanted.some(({ name }) => name === null) ? topics.backend.refresh() : undefined
+  await Promise.allSettled([refreshed])
   const remove = async ({ name, topicId }: Item<typeof wanted>): Promise<{ name: string; topicId: string }> => {
     if ((name === null) === (topicId === ZERO_UUID))
       throw new Refusal(ErrorCode.INVALID_REQUEST, 'give either the name or the id of a topic')
-    requireFresh?.()
+    await refreshed
     const id = name === null ? Buffer.from(topicId, 'base64url') : undefined
     const found = name ?? topics.backend.topicById(id!)?.config.name
     if (found === undefined) throw unknownId()

@@ -57,19 +57,6 @@ export class Topics {
     })
   }
 
-  /**
-   * Refreshes the metadata once for all topics of a request, and resolves to a function that throws if that failed. A client takes "it
-   * exists" or "it is gone" as the end of its change, so neither answer may come from stale metadata.
-   */
-  refresh(): Promise<() => void> {
-    return this.backend.refresh().then(
-      () => () => {},
-      (error) => () => {
-        throw error
-      },
-    )
-  }
-
   isBeingDeleted(name: string): boolean {
     return this.#deleting.has(name)
   }

@@ -152,7 +152,6 @@ export class NodeBackend implements Backend {
     request: TopicRequest,
     rebase?: (config: TopicConfig) => TopicRequest,
   ): Promise<BackendTopic> {
-    await this.refresh()
     const { createdMs, copies } = this.#require(name).config
     const withReplicas = rebase && ((config: TopicConfig) => rebase({ ...config, copies }))
     await this.#node.topicAdmin.alterTopic(name, request, createdMs, withReplicas).catch((error) => {
