@@ -12,7 +12,9 @@ async function publint() {
   let status = 0
   for (const folder of [root, ...packageFolders()]) {
     if (readJson(`${folder}/package.json`).private) continue
-    status ||= await runNode(commandFile('publint'), ['run', folder, '--strict', '--pack', 'npm'])
+    // Packing takes seconds, and only the root's list of files leaves anything out of `dist`.
+    const pack = folder === root ? 'npm' : 'false'
+    status ||= await runNode(commandFile('publint'), ['run', folder, '--strict', '--pack', pack])
   }
   return status
 }
