@@ -18,5 +18,7 @@ export default async function setup(project) {
   process.env['AWS_SHARED_CREDENTIALS_FILE'] = process.env['AWS_CONFIG_FILE'] = devNull
   const server = await shareS3Server()
   process.env['WALRUS_TEST_S3'] = server.url
+  // The server takes about 20 s to start, so a tier that needs it starts it now. A failure is reported to the tests that use it.
+  if (['full', 'deep'].includes(process.env['WALRUS_TEST_TIER'] ?? '')) fetch(server.url).catch(() => {})
   return server.stop
 }

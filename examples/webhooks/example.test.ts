@@ -7,11 +7,10 @@ import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Walrus } from 'walrus-log'
+import { EVENTUALLY } from '../../packages/core/test/support/waiting.js'
 import { hasChromium, launchChromium } from '../support/chromium.js'
 import { copied } from '../support/copied.js'
 import type { Message } from './inbox.js'
-
-const WAIT = { timeout: 300_000, interval: 20 }
 
 /** Node 20 cannot strip types. */
 const TYPES = Reflect.get(process.features, 'typescript') ? [] : ['--import', 'tsx']
@@ -77,13 +76,13 @@ it('every message reaches every subscriber, despite failed deliveries and kill -
   const killed = await start(copy, subscribers)
   expect((await post(killed, { type: 'order' })).status).toBe(400)
   await postAll(killed, ids.slice(0, 8))
-  await vi.waitFor(() => expect(shop.ids.length).toBeGreaterThan(2), WAIT)
+  await vi.waitFor(() => expect(shop.ids.length).toBeGreaterThan(2), EVENTUALLY)
   await end(killed, 'SIGKILL')
 
   // Resend some messages that the service has already stored, as a client would if it got no response.
   const service = await start(copy, subscribers)
   await postAll(service, ids.slice(6))
-  await vi.waitFor(() => expect(shop.ids).toEqual(ids), WAIT)
+  await vi.waitFor(() => expect(shop.ids).toEqual(ids), EVENTUALLY)
 
   const putBack = async () => {
     const response = await fetch(`${service.address}/dead-letters/put-back`, { method: 'POST' })
@@ -93,12 +92,12 @@ it('every message reaches every subscriber, despite failed deliveries and kill -
   await vi.waitFor(async () => {
     letters += await putBack()
     expect(letters).toBeGreaterThan(0)
-  }, WAIT)
+  }, EVENTUALLY)
   isUp = true
   await vi.waitFor(async () => {
     await putBack()
     expect([...bank.ids].sort()).toEqual([...ids].sort())
-  }, WAIT)
+  }, EVENTUALLY)
   expect(shop.ids).toEqual(ids)
   expect(await end(service, 'SIGTERM')).toBe(0)
 

@@ -4,6 +4,7 @@ import { type Topic, Walrus } from '@walrus-log/actors'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { RecordSender } from '#ingest/produce/record-sender.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { until } from '../../core/test/support/waiting.js'
 
 /** Opens a topic on a disk that fails the next write after `fillDisk` is called. */
 async function openFullOnce(): Promise<{ topic: Topic<string>; fillDisk: () => void }> {
@@ -25,7 +26,12 @@ it('a sender of non-resumable input stops sending when the disk is full', async 
   const send = () => sender.trySend(0, 0, Buffer.from('line'), undefined, 0)
   fillDisk()
   while (send() === 'full') await sender.ready()
-  await expect.poll(() => producers.mock.results[0].value.hasRefusal).toBe(true)
+  const producer = producers.mock.results[0].value
+  await until(() => {
+    // An idle producer would read its acknowledgements only after a minute.
+    producer.poll()
+    return producer.hasRefusal
+  })
   // The disk has space again.
   expect(send()).toBe('full')
   await expect(sender.ready()).rejects.toMatchObject({ code: 'DISK_FULL' })

@@ -9,8 +9,7 @@ import {
   type Topic,
   Walrus,
 } from '#actors/index.js'
-import { EVENTUALLY } from '../../../core/test/support/waiting.js'
-import { errorOf, expectRefusal, openLog, readAll, sendAll, temporaryDirectory } from '../log/fixture.js'
+import { errorOf, expectRefusal, openLog, readAll, sendAll, temporaryDirectory, untilPasses } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
 
 const shared = sharedLog()
@@ -46,7 +45,7 @@ class Calls {
 
   /** Resolves once exactly these values are in flight. */
   are(...values: string[]): Promise<void> {
-    return until(() => expect([...this.#running.keys()].sort()).toEqual(values))
+    return untilPasses(() => expect([...this.#running.keys()].sort()).toEqual(values))
   }
 
   end(value: string, error?: Error): void {
@@ -57,7 +56,6 @@ class Calls {
   }
 }
 
-const until = (check: () => unknown): Promise<void> => vi.waitFor(async () => void (await check()), EVENTUALLY)
 const groupOf = async (topic: Topic<string>) => (await topic.stats()).groups[0]
 const HOUR_MS = 3_600_000
 
@@ -165,7 +163,7 @@ describe('consumer.each()', () => {
     const consumer = topic.consumer('g')
     const running = consumer.each(() => Promise.reject('no'), { parallel: 3, deadLetters })
     const untilDeadLetters = (count: number) =>
-      Promise.race([running, until(() => expect(consumer.stats().deadLetters).toBe(count))])
+      Promise.race([running, untilPasses(() => expect(consumer.stats().deadLetters).toBe(count))])
     await untilDeadLetters(1)
     for (const count of [4, 7]) {
       await shared().deleteTopic(deadLetters)
@@ -191,7 +189,7 @@ describe('consumer.each()', () => {
       },
       { parallel: 2 },
     )
-    await until(() => expect(contexts).toHaveLength(4))
+    await untilPasses(() => expect(contexts).toHaveLength(4))
     await Promise.all([consumer.close(), running])
     expect(contexts.map(({ signal }) => signal.aborted)).toEqual([false, false, true, true])
     expect(new Set([...contexts, ...contexts].map(({ signal }) => signal)).size).toBe(4)
@@ -214,7 +212,7 @@ describe('consumer.each()', () => {
     await calls.are('a1', 'b1')
     const error = new Error('no')
     calls.end('a1', error)
-    await until(() => expect(consumer.stats().failed).toBe(1))
+    await untilPasses(() => expect(consumer.stats().failed).toBe(1))
     calls.end('b1')
     expect(await ended).toBe(error)
     expect((await rest(topic)).sort()).toEqual(['a1#2', 'c1'])
@@ -231,7 +229,7 @@ describe('consumer.each()', () => {
       const walrus = await openLog(directory)
       const topic = await topicOf(values, 1, walrus, 't')
       const ended = errorOf(topic.consumer('g').each(deliver, { retryMs: (attempt) => (attempt < 2 ? 0 : HOUR_MS) }))
-      await until(async () =>
+      await untilPasses(async () =>
         expect(await groupOf(topic)).toMatchObject({ lag: 2, deliveries: { retrying: 1, failed: 2 } }),
       )
       await walrus.close()
@@ -251,7 +249,7 @@ describe('consumer.each()', () => {
     await calls.are('a1')
     consumer.pause()
     calls.end('a1')
-    await until(async () => expect((await groupOf(topic)).lag).toBe(1))
+    await untilPasses(async () => expect((await groupOf(topic)).lag).toBe(1))
     expect(consumer.stats()).toMatchObject({ isPaused: true, running: 0, waiting: 1 })
     consumer.resume()
     await calls.are('a2')
@@ -267,7 +265,7 @@ describe('consumer.each()', () => {
     await calls.are('a1', 'b1')
     stop.abort(new Error('stop'))
     calls.end('b1')
-    await until(async () => expect((await groupOf(topic)).lag).toBe(2))
+    await untilPasses(async () => expect((await groupOf(topic)).lag).toBe(2))
     expect(calls.signals[0].aborted).toBe(false)
     calls.end('a1')
     expect(await ended).toBe(stop.signal.reason)
@@ -287,10 +285,10 @@ describe('consumer.each()', () => {
     for (const value of ['z0', 'z1']) one.end(value)
     const second = topic.consumer('g')
     running.push(second.each(two.deliver, options))
-    await until(async () => expect(await groupOf(topic)).toMatchObject({ members: 2, lag: 4 }))
+    await untilPasses(async () => expect(await groupOf(topic)).toMatchObject({ members: 2, lag: 4 }))
     expect(second.stats().lag).toBe(0)
     for (const value of ['y0', 'y1']) one.end(value)
-    await until(() => expect(second.stats()).toMatchObject({ lag: 1, retrying: 1 }))
+    await untilPasses(() => expect(second.stats()).toMatchObject({ lag: 1, retrying: 1 }))
     expect(first.stats()).toMatchObject({ lag: 1, retrying: 1 })
     expect(two.begun).toEqual([])
     await Promise.all([first.close(), second.close(), ...running])
@@ -305,9 +303,9 @@ describe('consumer.each()', () => {
     for (const handled of [1, 1]) {
       const consumer = topic.consumer('g', { checkpoint: { every: 5000 } })
       const running = consumer.each(deliver, { parallel: 100, retryMs: [HOUR_MS] })
-      await until(() => expect(consumer.stats()).toMatchObject({ retrying: 10_000, fullPartitions: [0] }))
+      await untilPasses(() => expect(consumer.stats()).toMatchObject({ retrying: 10_000, fullPartitions: [0] }))
       await topic.producer({ partition: 1 }).append('good')
-      await until(() => expect(consumer.stats()).toMatchObject({ handled, lag: 10_050 }))
+      await untilPasses(() => expect(consumer.stats()).toMatchObject({ handled, lag: 10_050 }))
       await consumer.close()
       await running
       expect((await groupOf(topic)).deliveries).toEqual({
@@ -325,7 +323,7 @@ describe('consumer.each()', () => {
     const deliver = ({ value }: LogRecord<string>): Promise<never> => Promise.reject(value)
     const first = topic.consumer('g', { checkpoint: { every: 5000 } })
     const failing = first.each(deliver, { retryMs: (_attempt, value) => (value === 'later' ? HOUR_MS : 1) })
-    await until(() => expect(first.stats().retrying).toBe(9001))
+    await untilPasses(() => expect(first.stats().retrying).toBe(9001))
     await Promise.all([first.close(), failing])
 
     // Each of these attempts commits 70 KB.
@@ -335,7 +333,9 @@ describe('consumer.each()', () => {
     const consumer = (await attached.topic<string>(topic.name)).consumer('g')
     expect(await errorOf(consumer.each(deliver, { retryMs }))).toBe('again')
     const cursors = path.join(shared().directory, '__cursors', '0')
-    await until(() => expect(fs.readdirSync(cursors).filter((name) => name.endsWith('.log')).length).toBeLessThan(12))
+    await untilPasses(() =>
+      expect(fs.readdirSync(cursors).filter((name) => name.endsWith('.log')).length).toBeLessThan(12),
+    )
     expect((await groupOf(topic)).deliveries).toMatchObject({ retrying: 9001 })
   })
 
@@ -343,7 +343,7 @@ describe('consumer.each()', () => {
     const topic = await topicOf(['a1'])
     await sendAll(topic.producer(), Array(9000).fill('x'.repeat(2000)))
     await topic.producer().flush()
-    await until(() => expect(topic.offsets()[0].next).toBe(9001))
+    await untilPasses(() => expect(topic.offsets()[0].next).toBe(9001))
     await append(topic, ['a2', 'b1'])
     const calls = new Calls()
     const consumer = topic.consumer('g', { checkpoint: { every: 1000 } })
@@ -363,7 +363,7 @@ describe('consumer.each()', () => {
     const running = consumer.each(calls.deliver, { parallel: 5 })
     await calls.are('a1', 'b1', 'c1', 'd1', 'e1')
     for (const value of ['b1', 'd1']) calls.end(value)
-    await until(async () => expect((await groupOf(topic)).lag).toBe(3))
+    await untilPasses(async () => expect((await groupOf(topic)).lag).toBe(3))
     await Promise.all([consumer.close(), running])
     await topic.trim({ before: 1 })
     expect(await groupOf(topic)).toMatchObject({ lag: 2, deliveries: { waiting: 1 } })
@@ -456,7 +456,7 @@ describe('redrive', () => {
     const consumer = topic.consumer('g')
     const running = consumer.each(() => Promise.reject('no'), { parallel: 50, deadLetters: letters.name })
     expect((await letters.redrive()).redriven).toBe(250)
-    await until(() => expect(consumer.stats().deadLetters).toBe(250))
+    await untilPasses(() => expect(consumer.stats().deadLetters).toBe(250))
     await Promise.all([consumer.close(), running])
     expect((await letters.redrive()).redriven).toBe(250)
   })

@@ -8,11 +8,8 @@ import { partitionSignalOf } from '#actors/log/groups/each/call-signals.js'
 import type { Deliver } from '#actors/log/groups/each/each-options.js'
 import type { Topic } from '#actors/log/topic.js'
 import { Walrus } from '#actors/walrus/walrus.js'
-import { EVENTUALLY } from '../../../core/test/support/waiting.js'
-import { expectRefusal } from '../log/fixture.js'
+import { expectRefusal, untilPasses } from '../log/fixture.js'
 import { newName } from '../shared-log.js'
-
-const until = (check: () => unknown): Promise<void> => vi.waitFor(async () => void (await check()), EVENTUALLY)
 
 // The log is opened from the unbundled modules, so that spies on `GroupService` take effect.
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-rebalance-'))
@@ -43,7 +40,7 @@ describe('consumer.each()', () => {
     })
     const consumer = topic.consumer('g')
     const running = consumer.each(({ value }) => begun.push(value) === 1 && slow)
-    await until(() => expect(begun).toEqual(['old']))
+    await untilPasses(() => expect(begun).toEqual(['old']))
 
     const revoked = { partition: 0, generation: 1, offset: 0, isRevoked: true }
     const groupShare = vi.spyOn(GroupService.prototype, 'groupShare').mockResolvedValueOnce([revoked])
@@ -53,7 +50,7 @@ describe('consumer.each()', () => {
     consumer.notice()
     await consumer.lag()
     finish()
-    await until(() => expect(begun).toEqual(['old', 'next']))
+    await untilPasses(() => expect(begun).toEqual(['old', 'next']))
     await Promise.all([consumer.close(), running])
   })
 
@@ -66,12 +63,12 @@ describe('consumer.each()', () => {
       return new Promise(() => {})
     }
     const running = consumer.each(deliver, { parallel: 2 })
-    await until(() => expect(consumer.stats().running).toBe(2))
+    await untilPasses(() => expect(consumer.stats().running).toBe(2))
     const kept = { partition: 1, generation: 1, offset: 0, isRevoked: false }
     const groupShare = vi.spyOn(GroupService.prototype, 'groupShare').mockResolvedValue([kept])
     onTestFinished(() => groupShare.mockRestore())
     consumer.notice()
-    await until(() => expect(signals.flat().map(({ aborted }) => aborted)).toEqual([true, true, false, false]))
+    await untilPasses(() => expect(signals.flat().map(({ aborted }) => aborted)).toEqual([true, true, false, false]))
     await Promise.all([consumer.close(), running])
     expect(signals.flat().every(({ aborted }) => aborted)).toBe(true)
   })
@@ -84,17 +81,17 @@ describe('consumer.each()', () => {
     const deliver: Deliver<string> = ({ value }) =>
       value === 'old' ? new Promise<void>((resolve) => ends.push(resolve)) : handled.push(value)
     const running = [first.each(deliver, { parallel: 3 })]
-    await until(() => expect(ends).toHaveLength(2))
+    await untilPasses(() => expect(ends).toHaveLength(2))
     const second = topic.consumer('g')
     await second.lag()
     await first.lag()
     running.push(second.each(() => handled.push('moved')))
     await topic.producer({ partition: 1 }).append('other')
-    await until(() => expect(handled).toEqual(['other']))
+    await untilPasses(() => expect(handled).toEqual(['other']))
     for (const end of ends) end()
-    await until(() => expect(first.stats().running).toBe(0))
+    await untilPasses(() => expect(first.stats().running).toBe(0))
     await topic.producer({ partition: 1 }).append('later')
-    await until(() => expect(handled).toEqual(['other', 'moved']))
+    await untilPasses(() => expect(handled).toEqual(['other', 'moved']))
     await Promise.all([first.close(), second.close(), ...running])
   })
 })
@@ -109,7 +106,7 @@ describe('a consumer whose partition is still held by another member', () => {
     expect(await holder.read()).toHaveLength(2)
     const isAssigned = vi.spyOn(GroupService.prototype, 'isAssigned')
     onTestFinished(() => isAssigned.mockRestore())
-    const asked = () => until(() => expect(isAssigned).toHaveBeenCalled())
+    const asked = () => untilPasses(() => expect(isAssigned).toHaveBeenCalled())
     return { holder, newcomer: topic.consumer('g', { follow: false }), asked }
   }
 

@@ -4,7 +4,7 @@ import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { expect, onTestFinished } from 'vitest'
+import { expect, onTestFinished, vi } from 'vitest'
 import {
   type OpenOptions,
   type ReadOptions,
@@ -14,6 +14,7 @@ import {
   type WalrusErrorCode,
 } from '#actors/index.js'
 import { timesOf } from '../../../core/test/support/stride.js'
+import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 
 export { randomOf, SEED } from '../support/random.js'
 
@@ -67,6 +68,10 @@ export async function readValues<Value>(topic: Topic<Value>, partition = 0): Pro
   expect(records.map(({ offset }) => offset)).toEqual(records.map((_record, index) => first + index))
   return records.map(({ value }) => value)
 }
+
+/** Repeats a check until it does not throw. */
+export const untilPasses = (check: () => unknown): Promise<void> =>
+  vi.waitFor(async () => void (await check()), EVENTUALLY)
 
 export const errorOf = (promise: Promise<unknown>): Promise<WalrusError> =>
   promise.then(

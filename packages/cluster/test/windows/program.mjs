@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 
 const dir = process.argv[2]
-const log = await Walrus.open(dir, { durability: 'os', onEvent: (event) => assert.ok(!('error' in event), event.type) })
+const log = await Walrus.open(dir, { onEvent: (event) => assert.ok(!('error' in event), event.type) })
 
 /** @param {string} name */
 async function filled(name, options = {}) {

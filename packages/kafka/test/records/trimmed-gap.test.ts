@@ -11,7 +11,8 @@ const HIDDEN = { headers: { 'walrus-redriven': { topic: 't' } } }
 /** Appends one record per segment, and waits until retention has removed all but the last two segments. */
 async function gapStartAfterRetention(records: ('visible' | 'hidden')[]): Promise<number> {
   const directory = temporaryDirectory()
-  const walrus = await openLog(directory)
+  // Without syncs, retention would wait ten seconds for the seal.
+  const walrus = await openLog(directory, { durability: 'disk' })
   const topic = await walrus.topic('t', { codec: 'bytes', segmentBytes: SEGMENT_BYTES, retention: { records: 1 } })
   const producer = topic.producer()
   for (const kind of records) await producer.append(Buffer.alloc(SEGMENT_BYTES * 0.6), kind === 'hidden' ? HIDDEN : {})
