@@ -24,7 +24,6 @@ for (const major of majors) {
 }
 if (values.tier !== undefined && !Object.hasOwn(ENTRIES, values.tier))
   refuse(`--tier must be one of ${Object.keys(ENTRIES).join(', ')}; got '${values.tier}'`)
-if (values.tier !== undefined && values.tier !== 'deep') positionals.push('--tags-filter=!deep')
 
 /** @param {string} major */
 function testOn(major) {

@@ -33,7 +33,7 @@ export const ENTRIES = {
   full: [
     ...below(`${ACTORS}/simulation`, 'writer-store writer-wal'),
     `${CLUSTER}/replication/partition`,
-    ...below('examples', 'bank-account cluster kafka leaderboard object-store'),
+    ...below('examples', 'bank-account cluster kafka leaderboard'),
   ],
   deep: [
     // These need a JVM or Go.
@@ -44,14 +44,18 @@ export const ENTRIES = {
     // Long procedures on real processes.
     ...below(CLUSTER, 'runbook chaos controller/running'),
     ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),
-    ...below(`${CLUSTER}/nodes`, 'killed-nodes lost-files rights securing shortened store-tier waiting'),
-    ...below(STORE, 'chaos host/durability host/failures host/transactions'),
+    ...below(
+      `${CLUSTER}/nodes`,
+      'killed-nodes lost-files majority rights securing shortened store-tier threads waiting',
+    ),
+    ...below(STORE, 'chaos host/durability host/failures host/lost-objects host/recurring host/transactions'),
     `${COMMAND}/soak`,
     'scripts/test/toolchains',
     'examples',
     'bench/test',
     // Slow simulations and searches.
     ...below(CORE, 'backup/backup-power backup/staged-backup simulation/exhaustive simulation/stories'),
+    `${KAFKA}/fuzz`,
     ...below(ACTORS, 'journal/simulation/reminders memory/lane-slot-interleaving memory/sync-words-interleaving'),
     ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation operations/pruning'),
     ...below(`${CLUSTER}/applications`, 'bank local-records scheduling stories transactions'),
@@ -61,11 +65,12 @@ export const ENTRIES = {
     ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
     // Further kills and faults of features that the full tier already runs on real files, threads and processes.
     ...below(`${ACTORS}/log`, 'close damaged-companions failing-disk large-batch leaks missing-folders shared-syncs'),
-    ...below(`${ACTORS}/log`, 'shortened writer-death writer-death-mixed'),
-    ...below(`${ACTORS}/group`, 'compaction each-crash faults threads trimmed'),
+    ...below(`${ACTORS}/log`, 'damaged-directory shortened writer-death writer-death-mixed'),
+    ...below(`${ACTORS}/group`, 'compaction each-crash each-kill faults threads trimmed'),
     ...below(`${ACTORS}/entities`, 'kill repairs stray-errors'),
     ...below(`${ACTORS}/transaction`, 'crashes faults uses'),
-    ...below(ACTORS, 'journal/kill transport/kill system/ends system/environment system/modules'),
+    ...below(ACTORS, 'journal/kill subscription/kill transport/kill'),
+    ...below(`${ACTORS}/system`, 'ends environment modules thread-flags'),
     ...below(KAFKA, 'embedded/listener embedded/partitions embedded/refusals embedded/shortened offsets'),
     ...below(COMMAND, 'forget gzip ingest interrupt node-log object-store on-call order other-tools'),
     ...below(COMMAND, 'resume rotated secured'),
@@ -98,7 +103,10 @@ export function tierOf(file) {
   return matching.sort((left, right) => right.length - left.length)[0]?.tier ?? 'full'
 }
 
-/** The files that a tier runs. The deep tier also runs, as a whole, each file that has tests tagged for it. @param {string} tier */
+/** @param {string} file @param {string[]} tags */
+export const tierOfTest = (file, tags) => (tags.includes('deep') ? 'deep' : tierOf(file))
+
+/** The files that have tests of a tier. @param {string} tier */
 export function filesOf(tier) {
   /** @param {string} file */
   const isTagged = (file) => tier === 'deep' && DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))

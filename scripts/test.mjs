@@ -15,7 +15,6 @@ await install()
 rmSync(resultsFileOf(tier), { force: true })
 
 if (tier === 'deep') env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
-else if (!hasFiles) vitestArguments.push('--tags-filter=!deep')
 // Vitest builds the packages (vitest-setup.mjs).
 const status = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })
 if (tier === 'full' && !hasFiles && findSeaweed() === undefined) process.stderr.write(`${SERVER_MISSING}\n`)

@@ -1,8 +1,15 @@
-// Runs before each test file. Files share processes, so a global that one file fails to restore would break a later file, depending on the
+// Runs before each test file, and skips its tests of other tiers.
+//
+// Files share processes, so a global that one file fails to restore would break a later file, depending on the
 // order. The check below fails the offending file instead.
 
-import { afterAll } from 'vitest'
+import { afterAll, beforeEach } from 'vitest'
+import { ENTRIES, tierOfTest } from './test-tiers.mjs'
 import { watchFile } from './vitest-hangs.mjs'
+
+const tier = process.env['WALRUS_TEST_TIER'] ?? ''
+if (Object.hasOwn(ENTRIES, tier))
+  beforeEach(({ task, skip }) => skip(tierOfTest(task.file.name, task.tags ?? []) !== tier, 'in another tier'))
 
 watchFile()
 

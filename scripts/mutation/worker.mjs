@@ -26,6 +26,7 @@ async function testRunner() {
     watch: false,
     cache: false,
     pool: 'forks',
+    strictTags: false,
     setupFiles: [setup],
     // The parent enforces the time limit, because only it can end an endless loop.
     testTimeout: 0,

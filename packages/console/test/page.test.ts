@@ -88,7 +88,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'Nothing is stored for this key.')
   })
 
-  test('opens every view by its URL, and each view fits on a phone screen', async () => {
+  test('opens every view by its URL, and each view fits on a phone screen', { tags: 'deep' }, async () => {
     const page = await open((await unrepaired()).url, 360)
     for (const [view, text] of VIEWS) {
       await visit(page, view)
@@ -98,7 +98,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     }
   })
 
-  test('can be operated with the keyboard alone', async () => {
+  test('can be operated with the keyboard alone', { tags: 'deep' }, async () => {
     const { url, pending } = await unrepaired()
     const page = await open(url)
     await tabTo(page, page.getByRole('link', { name: '5 dead letters in orders.dead' }))
@@ -132,7 +132,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await page.evaluate('localStorage.clear()')
   })
 
-  test('says to log in again when the login has expired', async () => {
+  test('says to log in again when the login has expired', { tags: 'deep' }, async () => {
     let refuse: ((response: ServerResponse) => void) | undefined
     const handler = consoleHandler((await unrepaired()).walrus, {
       authorize: (_request, response) => refuse === undefined || void refuse(response),
@@ -158,7 +158,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'log in again. What you see may be out of date.')
   })
 
-  test('offers no actions with readOnly', async () => {
+  test('offers no actions with readOnly', { tags: 'deep' }, async () => {
     await using server = await listenConsole((await unrepaired()).walrus, { readOnly: true })
     const page = await open(server.url)
     await shows(page.getByRole('banner'), 'read-only')
@@ -273,7 +273,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, ofTopic)
   })
 
-  test('shows large integers, bytes and msgpack exactly, and truncates a 16 MiB value', async () => {
+  test('shows large integers, bytes and msgpack exactly, and truncates a 16 MiB value', { tags: 'deep' }, async () => {
     const { walrus, url } = await scratch()
     const json = (await walrus.topic('exact-json', { codec: 'json' })).producer()
     json.sendEncoded(Buffer.from('{"id":12345678901234567891,"price":1.10}'))

@@ -201,7 +201,9 @@ describe('dead letters', () => {
     expect(await redriven()).toEqual([2, 3, 4, 5])
   })
 
-  test('are tracked in at most 49,000 separate offset ranges, and those ranges survive a restart', async () => {
+  test('are tracked in at most 49,000 separate offset ranges, and those ranges survive a restart', {
+    tags: 'deep',
+  }, async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const { letters, put } = await scene({}, walrus)

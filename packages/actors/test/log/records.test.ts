@@ -320,7 +320,9 @@ describe('record sizes', () => {
     .filter((length) => length >= 0)
 
   for (const laneBytesMax of [4 * KIB * KIB + 8 * KIB * KIB, 256 * KIB * KIB]) {
-    test(`around every boundary are accepted and the records stay in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, async () => {
+    test(`around every boundary are accepted and the records stay in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, {
+      tags: 'deep',
+    }, async () => {
       const walrus = await openLog(undefined, { laneBytesMax })
       const random = randomOf('sizes')
       const topic = await topicOf<Uint8Array>(walrus, 'bytes')

@@ -23,7 +23,7 @@ function worldWith(partitions = 1) {
 }
 
 describe('records with their own ids, and recurring records', () => {
-  test('follow the model despite faults, takeovers, clock jumps and damage', async () => {
+  test('follow the model despite faults, takeovers, clock jumps and damage', { tags: 'deep' }, async () => {
     const story = (...[seed, counts]: ConstructorParameters<typeof JobsStory>) => new JobsStory(seed, counts).run()
     expect((await runSeeds({ from: 1, seeds: 16, only: ONLY }, story)).failed).toEqual([])
   })

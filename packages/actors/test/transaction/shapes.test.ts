@@ -179,7 +179,9 @@ async function story(seed: number): Promise<void> {
   host.coordinator.close()
 }
 
-test('recovery takes whatever was committed, and copies of stuck records change nothing', async () => {
+test('recovery takes whatever was committed, and copies of stuck records change nothing', {
+  tags: 'deep',
+}, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'transaction/shapes' }, story)
   expect(failed).toEqual([])
 })

@@ -148,6 +148,7 @@ test('a stopping node stores the records that it has accepted, and rejects only 
 
 test.each([1, 2])(
   'balancing does not move a leader until its non-idempotent producers are idle (replicas: %i)',
+  { tags: 'deep' },
   async (copies) => {
     const { world, done, connect, create, statusOf } = await kafkaScene(1)
     const first = await create({ partitions: 2, copies })

@@ -125,7 +125,7 @@ test("a running node's backup can be restored into a new cluster without duplica
   for (const entry of entries.slice(3, 7)) expect(await adopted.ask('GET trips')).toEqual([`OK ${entry}`])
 })
 
-test('a restore fails if a second restore runs concurrently', async () => {
+test('a restore fails if a second restore runs concurrently', { tags: 'deep' }, async () => {
   const { walrus } = await startOne()
   const source = await walrus.topic('source', { codec: 'utf8' })
   await source.producer().appendBatch(['a', 'b', 'c'])
@@ -141,7 +141,7 @@ test('a restore fails if a second restore runs concurrently', async () => {
   await expect(restoreTopic(overtaken, walrus, signal)).rejects.toThrow('another writer, such as a second restore')
 })
 
-test('a topic with settings from Kafka clients can be restored', async () => {
+test('a topic with settings from Kafka clients can be restored', { tags: 'deep' }, async () => {
   const { walrus } = await startOne()
   const source = await walrus.topic('source', { codec: 'utf8' })
   await source.producer().appendBatch(['a', 'b'])
@@ -150,7 +150,9 @@ test('a topic with settings from Kafka clients can be restored', async () => {
   expect(await restoreTopic(backup, walrus, new AbortController().signal)).toEqual({ restored: 2, there: 0 })
 })
 
-test('a committed transaction that a log has not applied is completed by an adoption, and restored once the log has been opened', async () => {
+test('a committed transaction that a log has not applied is completed by an adoption, and restored once the log has been opened', {
+  tags: 'deep',
+}, async () => {
   const [directory, copy] = [temporaryDirectory(), temporaryDirectory()]
   collectWarnings()
   const host = await openShop(directory)

@@ -17,7 +17,7 @@ describe('the replicas of a partition, with node crashes, disk faults and messag
     expect(failed).toEqual([])
   })
 
-  it('keep every acknowledged record when each node has a write-ahead log', async () => {
+  it('keep every acknowledged record when each node has a write-ahead log', { tags: 'deep' }, async () => {
     const usual = { from: 1, seeds: 14, only: 'partition' }
     const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => storyOnce(seed, counts, trace, true))
     expect(failed).toEqual([])

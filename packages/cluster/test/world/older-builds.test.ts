@@ -20,7 +20,9 @@ async function restart(world: World, node: WorldNode): Promise<void> {
   await world.pass(5000)
 }
 
-test('nodes that return with an older build, under faults, never serve without a feature in use', async () => {
+test('nodes that return with an older build, under faults, never serve without a feature in use', {
+  tags: 'deep',
+}, async () => {
   const { failed, counts } = await runSeeds(
     { from: 1, seeds: 8, only: 'older-builds' },
     async (seed, counts, trace) => {

@@ -144,20 +144,24 @@ describe('merging empty segments', () => {
     )
   })
 
-  it.each([false, true])('may overlap a backup in any way (onto an earlier backup: %s)', (hasEarlier) => {
-    const start = fresh()
-    if (hasEarlier) backUp(start)
-    const prepare = () => start.clone(randomOf(1))
-    const check = (disk: SimulatedDisk): void => {
-      if (disk.exists(COPY)) expectWhole(disk, COPY)
-      backUp(disk)
-      expect(basesIn(disk, COPY)).toEqual(basesIn(disk))
-    }
-    interleave(prepare, backUp, merge, check, strideOf(7))
-    interleave(prepare, merge, backUp, check, strideOf(7))
-  })
+  it.each([false, true])(
+    'may overlap a backup in any way (onto an earlier backup: %s)',
+    { tags: 'deep' },
+    (hasEarlier) => {
+      const start = fresh()
+      if (hasEarlier) backUp(start)
+      const prepare = () => start.clone(randomOf(1))
+      const check = (disk: SimulatedDisk): void => {
+        if (disk.exists(COPY)) expectWhole(disk, COPY)
+        backUp(disk)
+        expect(basesIn(disk, COPY)).toEqual(basesIn(disk))
+      }
+      interleave(prepare, backUp, merge, check, strideOf(7))
+      interleave(prepare, merge, backUp, check, strideOf(7))
+    },
+  )
 
-  it('is finished after a power failure at any step, also by a replica that starts over', () => {
+  it('is finished after a power failure at any step, also by a replica that starts over', { tags: 'deep' }, () => {
     for (let call = 1, isDone = false; !isDone; call++) {
       const disk = fresh()
       disk.dieAt = call

@@ -86,7 +86,7 @@ describe('one corrupt byte', () => {
     }
   })
 
-  it("truncates the log at the corrupt batch with recovery: 'tail'", () => {
+  it("truncates the log at the corrupt batch with recovery: 'tail'", { tags: 'deep' }, () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     for (let at = SEGMENT_HEADER_BYTES; at < file.length; at++) {
       const batch = batches.findIndex(({ end }) => at < end)

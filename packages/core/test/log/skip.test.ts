@@ -32,33 +32,37 @@ function open(directory: string, recovery: 'strict' | 'skip' = 'skip') {
 }
 
 describe("recovery: 'skip'", () => {
-  it.each([false, true])('keeps every intact batch if any one byte is corrupt (sealed: %s)', (isSealed) => {
-    const root = temporaryDirectory()
-    const original = freshPlace(root)
-    partition(original, isSealed)
-    for (const base of [0, 3, 6]) {
-      // Also corrupt some of the preallocated space after the data.
-      const ends = recordEnds(original, base)
-      const length = Math.min(logFile(original, base).length, ends.at(-1)! + 40)
-      for (let at = 0; at < length; at += strideOf(at < 200 ? 5 : 13)) {
-        const what = `byte ${at} of segment ${base}`
-        const directory = freshPlace(root)
-        fs.cpSync(original, directory, { recursive: true })
-        logFile(directory, base).flipByte(at, 1 << (at & 7))
-        const first = open(directory)
-        // Only the corrupt batch is lost. Corruption in the segment header loses nothing.
-        const hit = at < 64 || at >= ends.at(-1)! ? undefined : base + ends.findIndex((end) => at < end)
-        const isTail = hit === VALUES.length - 1
-        const kept = new Map([...RECORDS].filter(([offset]) => offset !== hit))
-        expect(first.values, what).toEqual(kept)
-        expect(first.gaps, what).toEqual(hit === undefined || isTail ? [] : [`data-loss ${hit}-${hit + 1}`])
-        expect(open(directory), `${what}, again`).toEqual(first)
-        // A strict open accepts a recorded gap. Gaps are recorded only in segments that recovery scans.
-        if (!isSealed || base === 6 || (base === 3 && at < 64)) expect(open(directory, 'strict'), what).toEqual(first)
-        fs.rmSync(directory, { recursive: true })
+  it.each([false, true])(
+    'keeps every intact batch if any one byte is corrupt (sealed: %s)',
+    { tags: 'deep' },
+    (isSealed) => {
+      const root = temporaryDirectory()
+      const original = freshPlace(root)
+      partition(original, isSealed)
+      for (const base of [0, 3, 6]) {
+        // Also corrupt some of the preallocated space after the data.
+        const ends = recordEnds(original, base)
+        const length = Math.min(logFile(original, base).length, ends.at(-1)! + 40)
+        for (let at = 0; at < length; at += strideOf(at < 200 ? 5 : 13)) {
+          const what = `byte ${at} of segment ${base}`
+          const directory = freshPlace(root)
+          fs.cpSync(original, directory, { recursive: true })
+          logFile(directory, base).flipByte(at, 1 << (at & 7))
+          const first = open(directory)
+          // Only the corrupt batch is lost. Corruption in the segment header loses nothing.
+          const hit = at < 64 || at >= ends.at(-1)! ? undefined : base + ends.findIndex((end) => at < end)
+          const isTail = hit === VALUES.length - 1
+          const kept = new Map([...RECORDS].filter(([offset]) => offset !== hit))
+          expect(first.values, what).toEqual(kept)
+          expect(first.gaps, what).toEqual(hit === undefined || isTail ? [] : [`data-loss ${hit}-${hit + 1}`])
+          expect(open(directory), `${what}, again`).toEqual(first)
+          // A strict open accepts a recorded gap. Gaps are recorded only in segments that recovery scans.
+          if (!isSealed || base === 6 || (base === 3 && at < 64)) expect(open(directory, 'strict'), what).toEqual(first)
+          fs.rmSync(directory, { recursive: true })
+        }
       }
-    }
-  })
+    },
+  )
 
   it('reports one gap per damaged range, and appends after the last offset', () => {
     const directory = temporaryDirectory()

@@ -150,7 +150,7 @@ describe('the index of an open segment', () => {
     log.close()
   })
 
-  it('can be corrupt without making any record unreachable', () => {
+  it('can be corrupt without making any record unreachable', { tags: 'deep' }, () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 100)

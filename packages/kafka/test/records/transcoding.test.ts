@@ -315,7 +315,9 @@ describe('an invalid batch', () => {
     )
   })
 
-  test('produced by the fuzzer is either refused, or stored in a form that both native and Kafka readers can read', async () => {
+  test('produced by the fuzzer is either refused, or stored in a form that both native and Kafka readers can read', {
+    tags: 'deep',
+  }, async () => {
     const outcomes = new Set<string>()
     for (let seed = SEED; seed < SEED + 3000; seed++) {
       const random = randomOf(seed)

@@ -253,7 +253,9 @@ test('asking for stable offsets starts no coordinator', async () => {
   expect(fs.existsSync(path.join(directory, STAGING_TOPIC))).toBe(false)
 })
 
-test("after a takeover, a transaction with a 'store' topic is complete, any other is aborted, and the old host refuses", async () => {
+test("after a takeover, a transaction with a 'store' topic is complete, any other is aborted, and the old host refuses", {
+  tags: 'deep',
+}, async () => {
   const store = { ...(await testStore()).options, everyMs: 3_600_000, leaseMs: 1000 }
   const proxy = await startFaultProxy(store.endpoint)
   onTestFinished(() => proxy.close())

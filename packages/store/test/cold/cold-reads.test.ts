@@ -129,7 +129,9 @@ test('an unresponsive store does not block operations that need no cold read, in
   expect(new Set(await Promise.all(stuck))).toEqual(new Set(['CLOSED']))
 })
 
-test('during an outage a read fails, while tailing readers and consumers wait and skip no records', async () => {
+test('during an outage a read fails, while tailing readers and consumers wait and skip no records', {
+  tags: 'deep',
+}, async () => {
   const { topic, state } = await coldLog({ timeoutMs: 200, recovery: 'skip' })
   state.isRefusing = true
   const followed = offsetsOf(topic, { follow: true }, RECORDS)

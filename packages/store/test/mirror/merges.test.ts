@@ -41,7 +41,7 @@ async function expectMerged(world: World, host: MirroredHost): Promise<void> {
 
 // The bucket ends in the first segment of the run, in a later one, or after the run.
 describe.each([3, 5, 13])('a merge, with %i records in the bucket,', (stored) => {
-  test("may happen at any step of the mirror's round", async () => {
+  test("may happen at any step of the mirror's round", { tags: 'deep' }, async () => {
     for (let call = 1, left = 0; left <= 0; call++) {
       const { world, host, partition, fill } = await started(stored)
       fill()

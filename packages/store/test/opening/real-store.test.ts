@@ -100,7 +100,9 @@ test('a reader with read-only credentials follows a diskless log across a change
   expect(fs.existsSync(path.dirname(reader.directory))).toBe(false)
 })
 
-test('journals and entities continue on another host, and a reader can scan topics and see groups', async () => {
+test('journals and entities continue on another host, and a reader can scan topics and see groups', {
+  tags: 'deep',
+}, async () => {
   const { url, ...store } = { ...(await testStore()).options, everyMs: 50 }
   const counter = new URL('./counter.actor.js', import.meta.url)
   for (const run of [1, 2]) {
@@ -156,7 +158,7 @@ test('a second writer is locked out, and a standby takes over once the first wri
   expect(await valuesOf(await (await standby).topic<string>('t'))).toEqual(numbered('v', count))
 })
 
-test('namespaces under one URL are separate logs', async () => {
+test('namespaces under one URL are separate logs', { tags: 'deep' }, async () => {
   const store = { ...(await testStore()).options, everyMs: 50 }
   const directory = temporaryDirectory()
   for (const namespace of ['commits', 'default']) {
@@ -170,7 +172,9 @@ test('namespaces under one URL are separate logs', async () => {
   }
 })
 
-test('a log opened by URL does not mention its temporary directory when close fails in an outage', async () => {
+test('a log opened by URL does not mention its temporary directory when close fails in an outage', {
+  tags: 'deep',
+}, async () => {
   const { options } = await testStore()
   const proxy = await startFaultProxy(options.endpoint)
   onTestFinished(() => proxy.close())
