@@ -228,22 +228,24 @@ function mutantOf(number, matters, without) {
  * The built files with a switch at each place. Places with the same number are switched together.
  *
  * @param {(Mutant & { number: number })[]} mutants
- * @returns {Map<string, string>} the new text, by file name
+ * @returns {Map<string, string>} the new text, by path from the root
  */
 export function withSwitches(mutants) {
   const changed = new Map()
-  for (const file of new Set(mutants.map((mutant) => mutant.file))) {
+  // Rules may name one file with and without its package.
+  const paths = mutants.map(({ file }) => builtFile(file))
+  for (const path of new Set(paths)) {
+    const own = mutants.filter((_, index) => paths[index] === path)
     /** @type {[number, string][]} */
     const insertions = []
-    for (const mutant of mutants) {
-      if (mutant.file !== file) continue
+    for (const mutant of own) {
       const [before, after] = SWITCHES[mutant.kind](mutant.number, mutant.instead)
       insertions.push([mutant.from, before], [mutant.to, after])
     }
-    let text = read(file)
+    let text = read(own[0].file)
     for (const [at, piece] of insertions.sort(([left], [right]) => right - left))
       text = text.slice(0, at) + piece + text.slice(at)
-    changed.set(file, HEAD + text + SWITCH)
+    changed.set(path, HEAD + text + SWITCH)
   }
   return changed
 }

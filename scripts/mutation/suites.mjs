@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { bundle } from '../build/bundle.mjs'
 import { cacheDirectory, commandFile, readJson } from '../prepare.mjs'
-import { builtFile, withSwitches } from './find-mutants.mjs'
+import { withSwitches } from './find-mutants.mjs'
 import { copyTree, failureOf, inParallel, judge, log, passingMs, run } from './runner.mjs'
 
 /**
@@ -43,7 +43,7 @@ function rebundle(tree) {
 async function treeWithSwitches(name, entries) {
   const tree = copyTree(name)
   const mutants = entries.flatMap(({ places, number }) => places.map((place) => ({ ...place, number })))
-  for (const [file, text] of withSwitches(mutants)) writeFileSync(join(tree, builtFile(file)), text)
+  for (const [path, text] of withSwitches(mutants)) writeFileSync(join(tree, path), text)
   await rebundle(tree)
   return tree
 }

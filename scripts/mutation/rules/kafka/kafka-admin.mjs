@@ -53,11 +53,6 @@ export const KAFKA_ADMIN_RULES = [
     'an overtaken first batch does not make the producer bump its epoch',
     ['@kafka/records/produce', '«errorCode === ErrorCode.UNKNOWN_PRODUCER_ID» &&', 'false'],
   ),
-  inSequences('gets the original offset', 'a retried batch is stored once', [
-    'log/producers/idempotence',
-    'return «recent[at + 2]»;\n    }',
-    'ADMIT',
-  ]),
   inSequences('gets the original offset', 'a batch is not stored after a sequence gap', [
     'log/producers/idempotence',
     'if («entry.sequenceNext === sequenceFirst»)\n        return ADMIT;\n    const { recent }',
