@@ -6,7 +6,8 @@ import { catalog, staleLines } from './catalog.mjs'
 import { commandOf, isInPart, keyOf, parsePart, partOfDay } from './selection.mjs'
 
 const ALL_SUITES = 'engine,rules,museum'
-const SEEDS = '5000'
+/** The hardest rule needs about 400. */
+const SEEDS = '1000'
 
 const { values } = readOptions('Breaks the code in one place at a time, and checks that a test finds each mutant.', {
   suite: { type: 'string', default: ALL_SUITES, help: 'the suites to run, separated by commas' },

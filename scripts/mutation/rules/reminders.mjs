@@ -23,7 +23,7 @@ export const REMINDER_RULES = [
     '«earliestOf(headers.reminders)»',
     'Infinity',
   ]),
-  simulated('on one host', "changes are stored with their command's events", [
+  scripted('on time after a crash', "changes are stored with their command's events", [
     'entities/entity',
     'if («changes?.length»)',
     'false',

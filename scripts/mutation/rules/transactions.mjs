@@ -97,7 +97,16 @@ export const TRANSACTION_RULES = [
     'await «this.#append(copy, batch)»',
     'undefined',
   ]),
-  inSeeds('rule 9: an idle staging topic is trimmed', [LEDGER, '«this.#staging.trim()»', 'undefined']),
+  inShapes('an idle staging topic', 'rule 9: an idle staging topic is trimmed', [
+    STAGING,
+    'if («this.#needed.size === 0»)',
+    'false',
+  ]),
+  inShapes('an idle staging topic', 'rule 9: a failed trim is repeated', [
+    LEDGER,
+    '«this.#staging.trim()»',
+    'undefined',
+  ]),
   inStory('a rescue that has lost nothing', 'rule 9: trims continue after a rescue', [
     STAGING,
     "«systemErrorCode(error) === 'LOG_DIVERGED'»",

@@ -383,7 +383,8 @@ describe('a reminder with a calendar', () => {
     const { ask } = (await walrus.entities(definition, { topic: 'billing', partitions: 1 })).get('a')
     const stored = await walrus.storedEntities('billing')
     const error = async () => (await stored.get('a'))?.reminders[0].error
-    await expect.poll(error).toContain('Europe/Atlantis')
+    await expect.poll(error).toBeTruthy()
+    expect(await error()).toContain('in Europe/Atlantis; upgrade Node, or replace the reminder')
     expect(await ask.with(PATIENT).invoices()).toEqual(['opened'])
     await ask.with(PATIENT).set({ cron: '0 0 29 2 *' })
     await expect.poll(() => ask.with(PATIENT).invoices()).toEqual(['opened', '01T00:00'])

@@ -43,6 +43,7 @@ class Host {
   first = 0
   isStuck = false
   hasOlderNode = false
+  areTrimsFailing = false
   /** How many appends the stuck topic takes nevertheless. */
   appendsLeft = 0
   /** The process dies at this write, before or after it takes effect. */
@@ -107,6 +108,7 @@ class Host {
         read: async (from) => (from < this.first ? new Uint8Array() : this.staged[from]),
         trim: (before) =>
           write(() => {
+            if (this.areTrimsFailing) throw new WalrusError('DISK_FULL', 'the disk is full')
             this.first = Math.max(this.first, before)
           }),
       }),
@@ -224,6 +226,25 @@ test('a transaction whose first value was copied behind its last keeps its plan 
   host.isStuck = false
   await host.clock.pass(3000)
   expect(host.topics['stuck']).toEqual([1, 2])
+  host.coordinator.close()
+})
+
+test('an idle staging topic is trimmed within seconds, and a failed trim is repeated', async () => {
+  const host = new Host(randomOf(1))
+  const commit = async (number: number): Promise<void> => {
+    const records = new PendingRecords({ isForwarded: false })
+    records.add(HEALTHY, 0, undefined, undefined, Buffer.alloc(8), 0)
+    const request = { name: 'idle', number, dateMs: 0, source: null, cursors: [], awaitsRecords: true }
+    await Promise.all([host.coordinator.commit({ ...request, batches: records.batches(0) }), host.clock.pass(5000)])
+  }
+  await commit(0)
+  expect([host.first, host.staged.length]).toEqual([1, 1])
+  host.areTrimsFailing = true
+  await commit(1)
+  expect([host.first, host.staged.length]).toEqual([1, 2])
+  host.areTrimsFailing = false
+  await host.clock.pass(60_000)
+  expect(host.first).toBe(2)
   host.coordinator.close()
 })
 

@@ -107,19 +107,32 @@ describe('a cut', () => {
     expect(records.map(({ key, value }) => `${key}${value}`)).toEqual(['a1', 'c1', 'b2', 'd2', 'e2', 'f2'])
   })
 
-  test('never includes a deleted value without its tombstone', async () => {
+  // Segments of one record are emptied, and so merged. Those of two are rewritten.
+  test.each([1, 2])('never includes a deleted value without its tombstone (segments of %i)', async (segmentEntries) => {
     const { world, host } = await started()
-    const [states] = host.log.topic('states', { cleanup: 'compact', segmentEntries: 1 })
-    put(states, 'a', '1')
-    put(states, 'a', null)
-    for (const key of ['b', 'c', 'd']) put(states, key, '1')
+    const [states] = host.log.topic('states', { cleanup: 'compact', segmentEntries })
+    const kept: string[] = []
+    const keep = (key: string): void => {
+      kept.push(key)
+      put(states, key, '1')
+    }
+    for (const value of ['1', null]) {
+      put(states, 'a', value)
+      if (segmentEntries === 2) keep(`beside ${value}`)
+    }
+    for (const key of ['b', 'c', 'd']) keep(key)
     await host.stored()
     states.compact()
     // Notify the mirror only of the segment with the tombstone, as would happen if it read its notices in the middle of a compaction.
-    host.log.notices.splice(0, Infinity, { type: 'partition', topic: 'states', partition: 0, rewritten: 1 })
+    host.log.notices.splice(0, Infinity, {
+      type: 'partition',
+      topic: 'states',
+      partition: 0,
+      rewritten: segmentEntries,
+    })
     await host.stored()
     const { records } = (await world.restore()).get('states')!.partitions[0]
-    expect(records.map(({ key }) => key)).toEqual(['b', 'c', 'd'])
+    expect(records.map(({ key }) => key)).toEqual(kept)
   })
 
   test('excludes records that are written but not acknowledged', async () => {
