@@ -163,6 +163,26 @@ describe('after a power failure, the markers of known partitions', () => {
   })
 })
 
+it("a power failure leaves a topic in a container's image either whole or deleted without a trace", () => {
+  const disk = written()
+  const [folder, values] = [path.dirname(PARTITION), valuesOf(disk)]
+  const rename = disk.rename.bind(disk)
+  disk.rename = (from, to) => {
+    if (from === folder) throw Object.assign(new Error('cross-device link'), { code: 'EXDEV' })
+    rename(from, to)
+  }
+  checkPowerFailures(
+    disk,
+    () => new TopicStore(disk, LOG).delete('t0', START_MS),
+    (after, isDone) => {
+      const store = new TopicStore(after, LOG)
+      store.finishDeletions()
+      if (store.has('t0') && !isDone) expect(valuesOf(after)).toEqual(values)
+      else expect(after.exists(folder)).toBe(false)
+    },
+  )
+})
+
 describe('a power failure in a log that uses a WAL', () => {
   const filled = (options: Partial<WalOptions> = {}) => new WalFixture(new SimulatedDisk(), LOG, 2, options).fill()
 

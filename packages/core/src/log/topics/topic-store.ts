@@ -87,7 +87,7 @@ type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segme
 
 export { CONFIG_FILE }
 export const DELETED_PREFIX = '.deleted-'
-/** The settings of a deleted topic whose folder could not be renamed, and may still have its old name. */
+/** Marks the deletion of a topic whose folder could not be renamed, and may still have its old name. */
 const IN_PLACE_FILE = 'deleted-in-place'
 
 /** The writing process publishes its statistics in this file, for other processes to read. */
@@ -228,10 +228,11 @@ export class TopicStore {
       this.#fs.rename(folder, doomed)
     } catch (error) {
       if (systemErrorCode(error) !== 'EXDEV') throw error
-      // A folder in a container's image cannot be renamed, but its files can, and a folder without settings is no topic.
+      // A folder in a container's image cannot be renamed, but a folder without settings is no topic. The marker must be durable first.
       this.#fs.makeDirectory(doomed)
-      this.#fs.rename(path.join(folder, CONFIG_FILE), path.join(doomed, IN_PLACE_FILE))
-      for (const changed of [doomed, folder]) this.#fs.syncDirectory(changed)
+      publishFile(this.#fs, doomed, IN_PLACE_FILE, new Uint8Array())
+      this.#fs.remove(path.join(folder, CONFIG_FILE))
+      this.#fs.syncDirectory(folder)
     }
   }
 
