@@ -43,13 +43,13 @@ export const REASONS = [
   [
     'segment/replace-segment.js',
     'without fs.syncDirectory(directory)',
-    2,
+    3,
     'if the rename is lost, the index still exists under its temporary name, and the next open installs it, as after a crash',
   ],
   [
     'segment/replace-segment.js',
     'without fs.syncDirectory(directory)',
-    3,
+    4,
     'if the orphaned index reappears after a power failure, the next open removes it again',
   ],
   [

@@ -3,19 +3,21 @@
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { trimCursorLog } from '#core/cursor/cursor-store.js'
+import { offsetEndOfIndex } from '#core/format/index-file.js'
 import { WATERMARKS_FILE } from '#core/format/watermarks-file.js'
 import { beginPartition } from '#core/log/begin-partition.js'
 import { loadProducers } from '#core/log/producers/producer-file.js'
 import { putAside } from '#core/log/recovery/put-aside.js'
 import { removeTrimmed } from '#core/log/retention/trim.js'
 import { STATE_FILE, writeState } from '#core/log/state-file.js'
+import { KNOWN_FEATURES } from '#core/log/topics/features.js'
 import { findMissingPartitions, openKnownPartitions } from '#core/log/topics/known-partitions.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import type { WalOptions } from '#core/log/wal/wal.js'
-import { WAL_FOLDER } from '#core/log/wal/wal-folder.js'
+import { maybeBarEarlierReleases, WAL_FOLDER } from '#core/log/wal/wal-folder.js'
 import { replayWal } from '#core/log/wal/wal-replay.js'
 import { openWatermarks } from '#core/log/watermarks/watermarks.js'
-import { finishReplacement } from '#core/segment/replace-segment.js'
+import { finishReplacement, finishReplacements } from '#core/segment/replace-segment.js'
 import { loadIndex, loadSegmentHeader } from '#core/segment/seal.js'
 import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { publishFile, readWholeFile } from '#core/storage/publish-file.js'
@@ -115,6 +117,24 @@ describe('a power failure in a partition', () => {
       },
     )
   })
+
+  it('during a merge leaves no segment that the merged one spans', () => {
+    const disk = new SimulatedDisk()
+    const log = openPartition(PARTITION, { fs: disk, segmentBytes: 4096, segmentEntries: 2 })
+    for (let n = 0; n < 9; n++) appendKeyed(log, [{ key: 'same', value: `${n}` }])
+    log.close()
+    checkPowerFailures(
+      disk,
+      () => compact(PARTITION, { openBaseOffset: 8 }, { fs: disk }),
+      (after, isDone) => {
+        finishReplacements(after, PARTITION)
+        const bases = basesOf(after)
+        const ends = bases.slice(0, -1).map((base) => offsetEndOfIndex(loadIndex(after, PARTITION, base)!))
+        expect(ends).toEqual(bases.slice(1))
+        if (isDone) expect(bases).toEqual([0, 6, 8])
+      },
+    )
+  })
 })
 
 describe('after a power failure, the markers of known partitions', () => {
@@ -161,6 +181,24 @@ describe('after a power failure, the markers of known partitions', () => {
       (after) => expect(findMissingPartitions(after, LOG)).toEqual([]),
     )
   })
+})
+
+it('a power failure keeps the file that bars earlier releases, even if the process that wrote it has died', () => {
+  for (let calls = 0, hasDied = true; hasDied; calls++) {
+    const disk = written()
+    const bar = () => maybeBarEarlierReleases(disk, LOG, KNOWN_FEATURES)
+    disk.callsLeft = calls
+    try {
+      bar()
+      hasDied = false
+    } catch (error) {
+      if (!disk.isDead) throw error
+    }
+    disk.restart()
+    checkPowerFailures(disk, bar, (after, isDone) => {
+      if (isDone) expect(after.list(path.join(LOG, WAL_FOLDER))).toContain('9999-0')
+    })
+  }
 })
 
 it("a power failure leaves a topic in a container's image either whole or deleted without a trace", () => {

@@ -40,7 +40,6 @@ export function maybeBarEarlierReleases(fs: FileSystem, namespace: string, featu
   const folder = path.join(namespace, WAL_FOLDER)
   if (fs.exists(path.join(folder, BARRIER_FILE))) return fs.syncDirectory(folder)
   fs.makeDirectory(folder)
-  fs.syncDirectory(namespace)
   publishFile(fs, folder, BARRIER_FILE, new FrameBuilder().finish(0, 0, FORMAT_VERSION + 1))
 }
 
