@@ -52,6 +52,7 @@ export const REASONS = [
     4,
     'if the orphaned index reappears after a power failure, the next open removes it again',
   ],
+  ['segment/seal.js', 'without "!fs.exists(name)"', 1, 'opening the file fails with ENOENT, which has the same result'],
   [
     'log/topics/topic-file.js',
     'without "parsed === null"',

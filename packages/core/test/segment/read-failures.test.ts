@@ -37,6 +37,17 @@ function written(): { fs: TieredDisk; second: number } {
   return { fs, second }
 }
 
+it('an index that is removed just before it is opened counts as missing', () => {
+  const { fs } = written()
+  const exists = fs.exists.bind(fs)
+  fs.exists = (name) => {
+    const isThere = exists(name)
+    fs.remove(name)
+    return isThere
+  }
+  expect(loadIndex(fs, DIRECTORY, 0)).toBeUndefined()
+})
+
 describe('a segment reader', () => {
   it('moves on to the next segment if a fully read one was removed, but reports a disk error', () => {
     const { fs } = written()
