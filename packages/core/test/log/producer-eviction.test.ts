@@ -62,6 +62,12 @@ test('idle names make room, while names in use and those of Walrus itself keep t
   expect([table.epochOf(fenceOf(busy)), table.knows(idle), table.epochForgotten]).toEqual([1, false, 5])
 })
 
+test('a fence evicts other names only once the table is full', () => {
+  const table = new ProducerTable(true, LIMITS)
+  const evictions = Array.from({ length: LIMITS.named }, (_, n) => table.fence(producerIdOf(`host-${n}`), 1))
+  expect(evictions.indexOf(true)).toBe(LIMITS.named - 1)
+})
+
 test('replicas evict the same names, whenever they restart and whatever they know to be acknowledged', () => {
   const [steady, restarted] = [new Replica(), new Replica()]
   for (let step = 0; step < 200; step++) {

@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { checkName } from '#core/log/topics/names.js'
-import { checkSettings } from '#core/log/topics/topic-file.js'
+import { checkSettings, encodeSettings } from '#core/log/topics/topic-file.js'
 import { CONFIG_FILE, type TopicRequest, TopicStore } from '#core/log/topics/topic-store.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { refusal, START_MS } from '../support/partition.js'
@@ -388,7 +388,34 @@ describe('topic deletion', () => {
   })
 })
 
+it('unknown features refuse the whole log, but malformed ones only their topic', () => {
+  const { directory, store, open } = storeIn()
+  const config = open('__cursors')
+  const setFeatures = (features: unknown): void =>
+    fs.writeFileSync(path.join(directory, '__cursors', CONFIG_FILE), encodeSettings({ ...config, features }))
+  setFeatures(['from-the-future'])
+  refusal('FORMAT_VERSION', () => store.requireKnownFeatures())
+  for (const features of ['text', ['no/name']]) {
+    setFeatures(features)
+    store.requireKnownFeatures()
+    refusal('SEGMENT_CORRUPT', () => store.get('__cursors'))
+  }
+})
+
 describe('creating, changing and deleting a topic', () => {
+  it('reports a failed rename, and keeps the topic', () => {
+    class Failing extends NodeFileSystem {
+      override rename(from: string, to: string): void {
+        if (fs.statSync(from).isDirectory()) throw Object.assign(new Error('EIO'), { code: 'EIO' })
+        super.rename(from, to)
+      }
+    }
+    const { store, open } = storeIn(undefined, new Failing())
+    open('trips')
+    expect(() => store.delete('trips', START_MS)).toThrow('EIO')
+    expect(store.has('trips')).toBe(true)
+  })
+
   it('is atomic if the process dies at any call', () => {
     for (let fatal = 1; ; fatal++) {
       const { directory } = storeIn()
