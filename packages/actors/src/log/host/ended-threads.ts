@@ -42,13 +42,21 @@ const POLL_MS = 10
 /** `place.log` itself names the ports of consumer groups. */
 const portNameOf = (place: HostPlace): number => place.log + 1
 
+/** Bun closes a port that is garbage collected, and the host would then take this thread for ended. */
+const heldPorts = new Set<MessagePort>()
+
+function hold(port: MessagePort): void {
+  heldPorts.add(port)
+  port.once('close', () => heldPorts.delete(port))
+}
+
 /** Call this in a thread that has attached. */
 export function tellHostOfEnd({ memory, client }: LogClient, place: HostPlace): void {
   memory.words[clientAt(client) + CLIENT_THREAD_AT] = threadId
   if (place.thread === threadId) return
   const life = memory.words[clientAt(client) + CLIENT_LIFE_AT]
   // This fails only if the log has closed, or the runtime cannot send ports to other threads.
-  offerPort(place.thread, { to: portNameOf(place), thread: client, life }).catch(() => {})
+  offerPort(place.thread, { to: portNameOf(place), thread: client, life }).then(hold, () => {})
 }
 
 /** Call this in the host's thread. `onEnded` must stop the host's use of the client's control lanes. Returns a function that stops watching. */
