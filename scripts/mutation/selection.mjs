@@ -10,10 +10,10 @@ import { createHash } from 'node:crypto'
  * @typedef {{ number: number, count: number }} Part `number` is from 1 to `count`
  */
 
-/** The CPU time to allow for a mutant. All 1,200 took about two hours, or 6 s each. The rest is a margin for uneven parts. */
+/** The CPU time to allow for a mutant. The average is about 6 s, and the rest is a margin for uneven parts. */
 const MUTANT_SECONDS = 8
 /** The CPU time that every part spends on copying trees, and on running the engine's tests without a mutant. */
-const SETUP_SECONDS = 180
+const SETUP_SECONDS = 600
 const DAY_MS = 86_400_000
 
 /** A short name for one mutant, which needs no quotes in a shell. @param {Named} mutant */
