@@ -1,14 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { encodeIndex } from '#core/format/index-file.js'
-import { FORMAT_VERSION, INDEX_CHECK_AT, INDEX_VERSION_AT } from '#core/format/layout.js'
+import { FORMAT_VERSION, INDEX_CHECK_AT, INDEX_VERSION_AT, SEGMENT_HEADER_BYTES } from '#core/format/layout.js'
 import { Region } from '#core/format/region.js'
 import { encodeStub } from '#core/format/stub.js'
 import { loadIndex } from '#core/segment/seal.js'
 import { indexFileName, segmentFileName } from '#core/segment/segment-name.js'
 import { SegmentReader } from '#core/segment/segment-reader.js'
 import type { OpenFile } from '#core/storage/file-system.js'
-import { publishFile } from '#core/storage/publish-file.js'
+import { publishFile, readWholeFile } from '#core/storage/publish-file.js'
 import { withRightCheck } from '../support/checked.js'
+import { appendKeyed, compact, readKeyed } from '../support/keyed.js'
 import { appendSynced, openPartition, readRecords, refusal } from '../support/partition.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 
@@ -49,6 +50,29 @@ it('an index that is removed just before it is opened counts as missing', () => 
 })
 
 describe('a segment reader', () => {
+  it.each([
+    ['compacted', 1],
+    ['original', 2],
+  ])('reports an empty %s file beside a compacted index, and looks for a merge %i times', (file, looks) => {
+    const fs = new SimulatedDisk()
+    const log = openPartition(DIRECTORY, { fs, segmentEntries: 3 })
+    for (const key of 'aabcde') appendKeyed(log, [{ key, value: key }])
+    log.roll()
+    log.close()
+    const original = readWholeFile(fs, SEGMENT)
+    expect(compact(DIRECTORY, { openBaseOffset: 6 }, { fs }).rewritten).toBe(1)
+    const bytes = file === 'original' ? original : readWholeFile(fs, SEGMENT)
+    publishFile(fs, DIRECTORY, segmentFileName(0), bytes.subarray(0, SEGMENT_HEADER_BYTES))
+    const list = fs.list.bind(fs)
+    let listings = 0
+    fs.list = (directory) => {
+      expect(++listings, 'listings').toBeLessThanOrEqual(1 + looks)
+      return list(directory)
+    }
+    refusal('SEGMENT_CORRUPT', () => readKeyed(DIRECTORY, 0, 6, fs))
+    expect(listings).toBe(1 + looks)
+  })
+
   it('moves on to the next segment if a fully read one was removed, but reports a disk error', () => {
     const { fs } = written()
     const region = Region.allocate(4096)
