@@ -108,19 +108,17 @@ describe('a cut', () => {
   })
 
   // Segments of one record are emptied, and so merged. Those of two are rewritten.
-  test.each([1, 2])('never includes a deleted value without its tombstone (segments of %i)', async (segmentEntries) => {
+  test.each([
+    [1, ['b', 'c', 'd']],
+    [2, ['beside 1', 'beside null', 'b', 'c', 'd']],
+  ])('never includes a deleted value without its tombstone (segments of %i)', async (segmentEntries, kept) => {
     const { world, host } = await started()
     const [states] = host.log.topic('states', { cleanup: 'compact', segmentEntries })
-    const kept: string[] = []
-    const keep = (key: string): void => {
-      kept.push(key)
-      put(states, key, '1')
-    }
     for (const value of ['1', null]) {
       put(states, 'a', value)
-      if (segmentEntries === 2) keep(`beside ${value}`)
+      if (segmentEntries === 2) put(states, `beside ${value}`, '1')
     }
-    for (const key of ['b', 'c', 'd']) keep(key)
+    for (const key of ['b', 'c', 'd']) put(states, key, '1')
     await host.stored()
     states.compact()
     // Notify the mirror only of the segment with the tombstone, as would happen if it read its notices in the middle of a compaction.
