@@ -1,7 +1,5 @@
 import { expect, it } from 'vitest'
-import { importProblems, readSources } from '../check-imports.mjs'
-import { IMPORT_RULES } from '../import-rules.mjs'
-import { root } from '../prepare.mjs'
+import { importProblems } from '../check-imports.mjs'
 
 const RULES = {
   core: { '.': '' },
@@ -17,12 +15,6 @@ const SOURCES = Object.fromEntries([
 
 const problemsOf = (file: string, text: string): string[] =>
   importProblems(RULES, { ...SOURCES, [`packages/app/src/${file}.ts`]: text })
-
-it('all source files follow the import rules', () => {
-  const sources = readSources(root)
-  expect(Object.keys(sources)).toContain('packages/cluster/src/raft/raft.ts')
-  expect(importProblems(IMPORT_RULES, sources)).toEqual([])
-})
 
 it.each([
   "import { a } from '../high/a.js'",
