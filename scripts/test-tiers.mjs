@@ -21,19 +21,21 @@ export const ENTRIES = {
   // Smoke tests, the pure parts, and the main simulations.
   quick: [
     ...below(CORE, 'cursor format log segment'),
-    ...below(ACTORS, 'kernel simulation testkit journal/simulation'),
+    ...below(ACTORS, 'kernel simulation journal/simulation'),
     ...below(`${ACTORS}/entities`, 'failing-alone own-offsets source-marks'),
     ...below(CLUSTER, 'smoke metadata raft replication client world/world runbook/pages'),
-    ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls openssl-tls'),
+    ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls'),
     ...below(STORE, 'protocol simulation s3/settings s3/check-store'),
     ...below(KAFKA, 'groups wire/codec server/connections server/authentication'),
-    ...below('scripts/test', 'docs world-rules tiers'),
+    ...below('scripts/test', 'docs tiers'),
   ],
   // Exceptions from the folders of the other tiers.
   full: [
     ...below(`${ACTORS}/simulation`, 'writer-store writer-wal'),
-    `${CLUSTER}/replication/partition`,
-    ...below('examples', 'bank-account cluster kafka leaderboard'),
+    ...below(`${CORE}/log`, 'state-file topic-store'),
+    ...below(`${CLUSTER}/replication`, 'many-replicas partition'),
+    `${STORE}/protocol/scale`,
+    ...below('examples', 'bank-account kafka leaderboard'),
   ],
   deep: [
     // These need a JVM or Go.
@@ -55,13 +57,14 @@ export const ENTRIES = {
     'bench/test',
     // Slow simulations and searches.
     ...below(CORE, 'backup/backup-power backup/staged-backup simulation/exhaustive simulation/stories'),
-    `${KAFKA}/fuzz`,
-    ...below(ACTORS, 'journal/simulation/reminders memory/lane-slot-interleaving memory/sync-words-interleaving'),
-    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation operations/pruning'),
+    ...below(KAFKA, 'fuzz transactions/limits'),
+    `${ACTORS}/journal/simulation/reminders`,
+    ...below(`${ACTORS}/memory`, 'interleaving lane-slot-interleaving sync-words-interleaving'),
+    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/partitions kafka/simulation operations/pruning'),
     ...below(`${CLUSTER}/applications`, 'bank local-records scheduling stories transactions'),
     ...below(`${CLUSTER}/programs`, 'programs group-admin moving-partitions'),
     ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing threads'),
-    ...below(`${CLUSTER}/world`, 'tier tier-backup tier-copies tiered'),
+    ...below(`${CLUSTER}/world`, 'stories tier tier-backup tier-copies tiered'),
     ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
     // Further kills and faults of features that the full tier already runs on real files, threads and processes.
     ...below(`${ACTORS}/log`, 'close damaged-companions failing-disk large-batch leaks missing-folders shared-syncs'),

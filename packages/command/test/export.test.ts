@@ -111,7 +111,7 @@ describe.each(FORMATS)('an export in %s format', (format) => {
     await fc.assert(property, { numRuns: 3 })
   })
 
-  it('can be ingested again with --resume after more records were appended to it', async () => {
+  it('can be ingested again with --resume after more records were appended to it', { tags: 'deep' }, async () => {
     const { log, dir } = await openLog()
     const values = ['"=\n'.repeat(100_000), 'b', 'c', 'd', 'e']
     const records = values.map((value, at) => ({ value, key: at % 2 ? 'k' : null, headers: { at } }))
@@ -169,7 +169,9 @@ it('no exported cell can be read as a spreadsheet formula, and every cell round-
   )
 })
 
-it('a redriven record is marked in the output, and reaches every group after it is exported and ingested', async () => {
+it('a redriven record is marked in the output, and reaches every group after it is exported and ingested', {
+  tags: 'deep',
+}, async () => {
   const { log, dir } = await openLog()
   const value = 'x'.repeat(500)
   await fill(log, 't', 'utf8', [{ value, timestamp: 0, headers: { 'walrus-redriven': { topic: 't', group: 'g' } } }])

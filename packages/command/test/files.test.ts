@@ -294,7 +294,7 @@ const accepted: Accepted[] = [
   },
 ]
 
-describe('ingest detects the layout of', () => {
+describe('ingest detects the layout of', { tags: 'deep' }, () => {
   it.each(accepted)('$name', async ({ name, content, options, values, message = '', rejects = [] }) => {
     const directory = temporaryDirectory()
     const file = path.join(directory, name)

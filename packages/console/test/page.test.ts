@@ -222,39 +222,43 @@ describe.skipIf(!hasChromium)('the page', () => {
     await handling
   })
 
-  test.each(['writing', 'read-only'])('links a stage to the topics that it writes, on a %s log', async (mode) => {
-    const { walrus, dir } = await openLog()
-    const [orders, invoices] = await Promise.all(
-      ['orders', 'invoices'].map((name) => walrus.topic(name, { codec: 'json' })),
-    )
-    await orders.producer().appendBatch([1, 2])
-    await orders.consumer('billing', { follow: false }).transform(
-      ({ value }, tx) => {
-        if (value === 2) throw new Error('no tax rate')
-        tx.append(invoices, 'first invoice')
-        // A stage may write to its own input.
-        if (value === 1) tx.append(orders, 3)
-      },
-      { deadLetters: 'orders.dead' },
-    )
-    await using reader = mode === 'read-only' ? await Walrus.open(dir, { readOnly: true }) : undefined
-    await using server = await listenConsole(reader ?? walrus)
-    const page = await open(server.url)
-    const arrows = () => Promise.all(['g', 'g.bad'].map((kind) => page.locator(`.arrows ${kind}`).count()))
-    await expect.poll(arrows).toEqual([4, 1])
-    await visit(page, 'groups')
-    await shows(page, /Writes to.*billing.*invoices\s+orders\s+orders\.dead/is)
-    await page.getByRole('link', { name: 'billing' }).click()
-    const links = page.getByRole('region', { name: 'Writes to' }).getByRole('link')
-    await expect.poll(() => links.allInnerTexts()).toEqual(['invoices', 'orders', 'orders.dead'])
-    await links.first().click()
-    await shows(page, 'first invoice')
-  })
+  test.each(['writing', 'read-only'])(
+    'links a stage to the topics that it writes, on a %s log',
+    { tags: 'deep' },
+    async (mode) => {
+      const { walrus, dir } = await openLog()
+      const [orders, invoices] = await Promise.all(
+        ['orders', 'invoices'].map((name) => walrus.topic(name, { codec: 'json' })),
+      )
+      await orders.producer().appendBatch([1, 2])
+      await orders.consumer('billing', { follow: false }).transform(
+        ({ value }, tx) => {
+          if (value === 2) throw new Error('no tax rate')
+          tx.append(invoices, 'first invoice')
+          // A stage may write to its own input.
+          if (value === 1) tx.append(orders, 3)
+        },
+        { deadLetters: 'orders.dead' },
+      )
+      await using reader = mode === 'read-only' ? await Walrus.open(dir, { readOnly: true }) : undefined
+      await using server = await listenConsole(reader ?? walrus)
+      const page = await open(server.url)
+      const arrows = () => Promise.all(['g', 'g.bad'].map((kind) => page.locator(`.arrows ${kind}`).count()))
+      await expect.poll(arrows).toEqual([4, 1])
+      await visit(page, 'groups')
+      await shows(page, /Writes to.*billing.*invoices\s+orders\s+orders\.dead/is)
+      await page.getByRole('link', { name: 'billing' }).click()
+      const links = page.getByRole('region', { name: 'Writes to' }).getByRole('link')
+      await expect.poll(() => links.allInnerTexts()).toEqual(['invoices', 'orders', 'orders.dead'])
+      await links.first().click()
+      await shows(page, 'first invoice')
+    },
+  )
 
   test.each([
     [30, '30', /^Overview\s+30 dead letters/],
     [2030, 'at least 2,000', /^Overview\s+Up to 2,030 dead letters/],
-  ])("shows a group's %i dead letters as %s", async (letters, ofGroup, ofTopic) => {
+  ])("shows a group's %i dead letters as %s", { tags: 'deep' }, async (letters, ofGroup, ofTopic) => {
     const { walrus } = await openLog()
     const jobs = await walrus.topic('jobs', { codec: 'json' })
     await jobs.producer().append(1)
@@ -301,7 +305,9 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect(readFileSync(await download.path()).equals(large)).toBe(true)
   })
 
-  test('stops a search at its limit, shows the covered offsets, and continues from there', async () => {
+  test('stops a search at its limit, shows the covered offsets, and continues from there', {
+    tags: 'deep',
+  }, async () => {
     const { walrus, url } = await scratch()
     const topic = await walrus.topic('searched', { codec: 'json' })
     await topic.producer().appendBatch(Array.from({ length: 300 }, (_, n) => ({ n, isOdd: n % 2 === 1 })))

@@ -258,7 +258,7 @@ describe('explicit sequences', () => {
   })
 })
 
-describe('when the disk fails', () => {
+describe('when the disk fails', { tags: 'deep' }, () => {
   test('the records in flight are refused, and resending them stores each record once, without a gap', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 8192 })
@@ -300,7 +300,7 @@ describe('when the disk fails', () => {
   })
 })
 
-describe('when the writer dies', () => {
+describe('when the writer dies', { tags: 'deep' }, () => {
   test('each record of a named producer is stored once, and the older producer stays fenced', async () => {
     const stride = strideOf(3)
     for (const durability of ['os', 'disk'] as const) {

@@ -28,7 +28,7 @@ describe('records with their own ids, and recurring records', () => {
     expect((await runSeeds({ from: 1, seeds: 16, only: ONLY }, story)).failed).toEqual([])
   })
 
-  test('neither repeat nor skip an occurrence after lost tails', async () => {
+  test('neither repeat nor skip an occurrence after lost tails', { tags: 'deep' }, async () => {
     expect((await runSeeds({ from: 1, seeds: 16, only: ONLY }, runLossStory)).failed).toEqual([])
   })
 

@@ -12,7 +12,7 @@ import { programTests } from './programs.js'
 import { recordTests } from './records.js'
 import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
-import { securedTests } from './secured.js'
+import { securedOperationTests, securedTests } from './secured.js'
 import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
 import { clusterTopicAdminTests, topicAdminTests } from './topic-admin.js'
 import { tracingTests } from './tracing.js'
@@ -40,6 +40,7 @@ describe.each([logHost(), cluster])('with a $kind', sharedTests)
 describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
 
 describe('credentials', () => securedTests(secured))
+describe('operations with credentials', { tags: 'deep' }, () => securedOperationTests(secured))
 describe('cluster clients', () => programTests(cluster))
 describe('trimming and deletion in a cluster', { tags: 'deep' }, () => clusterRetentionTests(cluster))
 describe('topic administration in a cluster', { tags: 'deep' }, () => clusterTopicAdminTests(cluster))

@@ -43,6 +43,38 @@ export function securedTests(host: SecuredHost): void {
     await expect(spawned).rejects.toMatchObject({ cause: forbidden('journal.nobody') })
   })
 
+  test('an embedded node with a secret rejects clients without credentials, and does not expose the secret', async () => {
+    const secret = makeSecret()
+    const lines: NodeLogLine[] = []
+    const onLog = (line: NodeLogLine): void => void lines.push(line)
+    await using node = await Cluster.join({ dataDir: temporaryDirectory(), raftPort: 0, clientPort: 0, secret, onLog })
+    await appendNumbers(await node.topic('trips', { codec: 'json' }), 0, 3)
+    await expect(Cluster.connect([node.addresses.client])).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+    await using other = await Cluster.connect([node.addresses.client], { secret })
+    expect(await valuesOf(await other.topic('trips'))).toEqual(numbers(0, 3))
+    expect(inspect([node, lines, await node.inspect()], { depth: 20 })).not.toContain(secret.slice(-20))
+  })
+
+  test('clusterState needs the monitor right, and pausing a group needs the right to that group', async () => {
+    const walrus = await host.walrus(uses('guarded', 'g'))
+    await (await walrus.topic('guarded')).consumer('g', { follow: false }).each(() => {})
+    await expect(walrus.clusterState()).rejects.toMatchObject(forbidden('--monitor'))
+    const other = await (await host.walrus(uses('guarded', 'h'))).topic('guarded')
+    await expect(other.pauseGroup('g')).rejects.toMatchObject(forbidden('--group g'))
+    expect(await (await walrus.topic('guarded')).describeGroup('g')).not.toHaveProperty('isPaused')
+  })
+
+  test('a token that may monitor but not read sees the lag of a group in records, but not in seconds', async () => {
+    const topic = await (await host.walrus(uses('watched', 'g'))).topic<number>('watched', { codec: 'json' })
+    await topic.consumer('g', { follow: false }).each(() => {})
+    await appendNumbers(topic, 0, 2)
+    const [group] = await (await (await host.walrus({ produce: ['watched'], monitor: true })).topic('watched')).groups()
+    expect([group.lag, 'lagSeconds' in group]).toEqual([2, false])
+  })
+}
+
+/** Credentials in ingests, backups and migrations. */
+export function securedOperationTests(host: SecuredHost): void {
   test('ingest needs produce and consume rights on its target topic and its progress topic', async () => {
     const file = path.join(temporaryDirectory(), 'loaded.ndjson')
     fs.writeFileSync(file, '1\n2\n3\n')
@@ -84,34 +116,5 @@ export function securedTests(host: SecuredHost): void {
     const migrating = { nodeId: 2, join: [old.addresses.raft], secret: makeSecret(), allowPlain: true }
     await using node = await Cluster.join({ ...ports, ...migrating, dataDir: temporaryDirectory() })
     expect(await valuesOf(await node.topic('trips'))).toEqual(numbers(0, 3))
-  })
-
-  test('an embedded node with a secret rejects clients without credentials, and does not expose the secret', async () => {
-    const secret = makeSecret()
-    const lines: NodeLogLine[] = []
-    const onLog = (line: NodeLogLine): void => void lines.push(line)
-    await using node = await Cluster.join({ dataDir: temporaryDirectory(), raftPort: 0, clientPort: 0, secret, onLog })
-    await appendNumbers(await node.topic('trips', { codec: 'json' }), 0, 3)
-    await expect(Cluster.connect([node.addresses.client])).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
-    await using other = await Cluster.connect([node.addresses.client], { secret })
-    expect(await valuesOf(await other.topic('trips'))).toEqual(numbers(0, 3))
-    expect(inspect([node, lines, await node.inspect()], { depth: 20 })).not.toContain(secret.slice(-20))
-  })
-
-  test('clusterState needs the monitor right, and pausing a group needs the right to that group', async () => {
-    const walrus = await host.walrus(uses('guarded', 'g'))
-    await (await walrus.topic('guarded')).consumer('g', { follow: false }).each(() => {})
-    await expect(walrus.clusterState()).rejects.toMatchObject(forbidden('--monitor'))
-    const other = await (await host.walrus(uses('guarded', 'h'))).topic('guarded')
-    await expect(other.pauseGroup('g')).rejects.toMatchObject(forbidden('--group g'))
-    expect(await (await walrus.topic('guarded')).describeGroup('g')).not.toHaveProperty('isPaused')
-  })
-
-  test('a token that may monitor but not read sees the lag of a group in records, but not in seconds', async () => {
-    const topic = await (await host.walrus(uses('watched', 'g'))).topic<number>('watched', { codec: 'json' })
-    await topic.consumer('g', { follow: false }).each(() => {})
-    await appendNumbers(topic, 0, 2)
-    const [group] = await (await (await host.walrus({ produce: ['watched'], monitor: true })).topic('watched')).groups()
-    expect([group.lag, 'lagSeconds' in group]).toEqual([2, false])
   })
 }

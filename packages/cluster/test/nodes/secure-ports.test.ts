@@ -75,7 +75,9 @@ test('data threads replicate and serve clients over TLS, and revoking a token al
   }
 })
 
-test("a node serves metrics with the operator's certificate, warns before it expires, and loads a new one without a restart", async () => {
+test("a node serves metrics with the operator's certificate, warns before it expires, and loads a new one without a restart", {
+  tags: 'deep',
+}, async () => {
   const directory = temporaryDirectory()
   const [certFile, keyFile] = ['cert.pem', 'key.pem'].map((name) => path.join(directory, name))
   const install = (days: number): OperatorCertificate => {

@@ -124,7 +124,9 @@ describe('Produce', () => {
     expect([log.partition.end, log.hasHungUp]).toEqual([1, true])
   })
 
-  test('preserves request order while yielding to the event loop, and limits decompressed bytes', async () => {
+  test('preserves request order while yielding to the event loop, and limits decompressed bytes', {
+    tags: 'deep',
+  }, async () => {
     const log = new MemoryLog()
     let finishSync = (): void => {}
     log.partition.sync = new Promise((resolve) => {

@@ -122,7 +122,7 @@ test('journals and entities continue on another host, and a reader can scan topi
   expect((await (await reader.topic('t')).stats()).groups).toMatchObject([{ group: 'all', lag: 0 }])
 })
 
-test('a read continues after the objects behind its stubs are deleted', async () => {
+test('a read continues after the objects behind its stubs are deleted', { tags: 'deep' }, async () => {
   const { url, ...store } = (await testStore()).options
   const writer = await open(url, { store })
   const topic = await writer.topic<string>('t', { ...SMALL, partitions: 2 })
