@@ -35,6 +35,9 @@ describe('records with their own ids, and recurring records', () => {
   test('an open intent does not skip an occurrence if a lost step has appended it after the clock went back', () =>
     runLossStory(1142))
 
+  test('an open intent of an unreadable job does not take a lost manual run for its occurrence', () =>
+    runLossStory(580_239_420))
+
   test('a job keeps its generated id, and runs once per period, after its epoch has been merged', async () => {
     const { world, send, appended, startMs } = worldWith()
     await send({})

@@ -258,9 +258,9 @@ export class Delivery {
         Math.min(Math.max(writers[index].sequenceNext - sequence, 0), ids.length),
       )
       if (intent === this.#inherited) {
-        const read = this.#store.reader(pending)
+        const items = { pending, read: this.#store.reader(pending), history: this.#store.history }
         for (const [at, part] of intent.entries())
-          counts[at] = await countConfirmed(writers[at], part, counts[at], read, this.#store.history)
+          counts[at] = await countConfirmed(writers[at], part, counts[at], items)
       }
       await this.#store.write({ type: 'appended', target: this.#target, counts })
       this.#isBehind ||= writers.some((writer) => this.#isAhead(writer))

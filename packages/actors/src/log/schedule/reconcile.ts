@@ -100,36 +100,39 @@ export async function* appendedFrom(
 
 /**
  * Returns how many of an intent's first `count` items were really appended with its sequences. A lost step may have used those sequences
- * for other items. If the record or the item is no longer readable, the sequence alone decides.
+ * for other items. If the record is no longer readable, or an item that does not recur, the sequence alone decides.
  */
 export async function countConfirmed(
   open: OpenWriter,
   { sequence, ids, occurrences }: IntentPart,
   count: number,
-  read: ItemReader,
-  history: History,
+  { pending, read, history }: { pending: Pending; read: ItemReader; history: History },
 ): Promise<number> {
   for await (const records of appendedFrom(open, sequence)) {
     for (const record of records) {
       const index = record.sequence - sequence
       if (index >= count) return count
       const item = await unlessDamaged(read(ids[index]))
-      if (item === undefined) continue
       const occurrence = occurrences?.[index]
-      const isSame = occurrence
-        ? isRecordOf(record, item, idOf(history, ids[index], item), occurrence)
-        : digestOf(item) === record.digest
-      if (!isSame) return index
+      if (!occurrence) {
+        if (item !== undefined && digestOf(item) !== record.digest) return index
+        continue
+      }
+      const job = record.occurrence?.job
+      const isOfItem =
+        job !== undefined &&
+        (item ? idOf(history, ids[index], item) === job : findItem(pending, history, job) === ids[index])
+      if (!isOfItem || !isOccurrence(record, item, occurrence)) return index
     }
   }
   return count
 }
 
 /** A lost step may have appended the same occurrence at another time, and so for a different number of missed ones. */
-function isRecordOf(record: AppendedRecord, item: StoredItem, job: string, [dueMs, nextMs]: Occurrence): boolean {
+function isOccurrence(record: AppendedRecord, item: StoredItem | undefined, [dueMs, nextMs]: Occurrence): boolean {
   const { occurrence: mark, timestampMs } = record
-  if (mark === undefined || mark.isManual || mark.job !== job || mark.dueMs !== dueMs) return false
-  return foundOccurrence(item, mark, timestampMs)[1] === nextMs
+  if (mark === undefined || mark.isManual || mark.dueMs !== dueMs) return false
+  return item === undefined ? mark.latestMs < nextMs : foundOccurrence(item, mark, timestampMs)[1] === nextMs
 }
 
 export interface Candidate {
