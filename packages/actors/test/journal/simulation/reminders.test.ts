@@ -15,3 +15,13 @@ test.each(['on one host', 'in processes that share a log'])(
     expect(failed).toEqual([])
   },
 )
+
+test.each([580_239_384, 580_239_548])(
+  'a deleted entity loads if its states are compacted while a shard reads them (seed %i)',
+  async (seed) => {
+    const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warnings.mockRestore())
+    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }
+    await expect(new ReminderStory(true, randomOf(seed), counts).run()).resolves.toBeUndefined()
+  },
+)

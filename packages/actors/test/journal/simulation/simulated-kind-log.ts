@@ -45,6 +45,8 @@ export class StoredPartition {
   next = 0
   owner: object | undefined
   readers: (() => void)[] = []
+  /** The reads that have begun and not ended. */
+  readonly reads = new Set<{ link: Link }>()
   /** Whether a trim removed records before a tailing reader had read them. */
   hasOvertakenFollower = false
 }
@@ -106,6 +108,8 @@ export class SimulatedEntityLog {
       states.records = states.records.filter(
         ({ key, offset }) => newest.get(key!.join()) === offset || this.#random() < 0.2,
       )
+      // `deleteGraceMs` outlasts a read, so a reader that has seen a state also sees its tombstone.
+      if ([...states.reads].some(({ link }) => !link.isDead)) continue
       // A tombstone is removed once its key has no earlier record.
       states.records = states.records.filter(
         ({ key, bytes }, at, all) => bytes !== null || all.findIndex((one) => one.key!.join() === key!.join()) < at,
@@ -244,39 +248,45 @@ export class SimulatedEntityLog {
   }
 
   async *#read(link: Link, stored: StoredPartition, from: number, signal?: AbortSignal): AsyncGenerator<StoredBatch> {
-    const end = signal === undefined ? await this.#call(link, () => stored.next) : Number.POSITIVE_INFINITY
-    for (let next = from; ; ) {
-      const records = await this.#call(link, () => {
-        stored.hasOvertakenFollower ||= signal !== undefined && next < stored.first
-        if (next < stored.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `${next} is trimmed`)
-        const some = stored.records
-          .filter(({ offset }) => offset >= next && offset < end)
-          .slice(0, 1 + below(this.#random, 30))
-        // The offsets within a batch are contiguous.
-        return some.filter((record) => record.producerId === 0 || shiftOf(record) === shiftOf(some[0]))
-      })
-      signal?.throwIfAborted()
-      if (records.length > 0) {
-        next = records.at(-1)!.offset + 1
-        const batch: StoredBatch = {
-          producerId: records[0].producerId,
-          sequenceShift: shiftOf(records[0]),
-          [Symbol.iterator]: () => records.values(),
-          copy: () => batch,
-          visitKeys(visit) {
-            for (const { key, offset, headers, bytes } of records) {
-              if (key === null) continue
-              const packed = encodeHeaders(headers)
-              const both = Buffer.concat([key, packed ?? new Uint8Array()])
-              visit(both, 0, key.length, offset, packed?.length ?? -1, bytes !== null)
-            }
-            return records.at(-1)
-          },
-        }
-        yield batch
-      } else if (signal === undefined) return
-      else if (!stored.records.some(({ offset }) => offset >= next))
-        await new Promise<void>((wake) => stored.readers.push(wake))
+    const read = { link }
+    stored.reads.add(read)
+    try {
+      const end = signal === undefined ? await this.#call(link, () => stored.next) : Number.POSITIVE_INFINITY
+      for (let next = from; ; ) {
+        const records = await this.#call(link, () => {
+          stored.hasOvertakenFollower ||= signal !== undefined && next < stored.first
+          if (next < stored.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `${next} is trimmed`)
+          const some = stored.records
+            .filter(({ offset }) => offset >= next && offset < end)
+            .slice(0, 1 + below(this.#random, 30))
+          // The offsets within a batch are contiguous.
+          return some.filter((record) => record.producerId === 0 || shiftOf(record) === shiftOf(some[0]))
+        })
+        signal?.throwIfAborted()
+        if (records.length > 0) {
+          next = records.at(-1)!.offset + 1
+          const batch: StoredBatch = {
+            producerId: records[0].producerId,
+            sequenceShift: shiftOf(records[0]),
+            [Symbol.iterator]: () => records.values(),
+            copy: () => batch,
+            visitKeys(visit) {
+              for (const { key, offset, headers, bytes } of records) {
+                if (key === null) continue
+                const packed = encodeHeaders(headers)
+                const both = Buffer.concat([key, packed ?? new Uint8Array()])
+                visit(both, 0, key.length, offset, packed?.length ?? -1, bytes !== null)
+              }
+              return records.at(-1)
+            },
+          }
+          yield batch
+        } else if (signal === undefined) return
+        else if (!stored.records.some(({ offset }) => offset >= next))
+          await new Promise<void>((wake) => stored.readers.push(wake))
+      }
+    } finally {
+      stored.reads.delete(read)
     }
   }
 
