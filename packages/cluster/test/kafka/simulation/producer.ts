@@ -3,6 +3,8 @@ import { type Brokers, type ResultName, TOPIC } from './brokers.js'
 import type { RecordLedger, Sent } from './ledger.js'
 
 const IN_FLIGHT_MAX = 5
+/** A broker knows the offsets of a producer's last batches. It acknowledges the repeat of an earlier one at -1. */
+const KNOWN_BATCHES = 16
 const NOT_UTF8 = Buffer.from([0xff])
 
 /** Kafka returns these errors before it writes anything. */
@@ -23,6 +25,8 @@ interface Batch {
   isInvalid: boolean
   untilMs: number
   sequence?: number
+  /** The value of `Queue.numbered` once the batch had its sequence. */
+  number?: number
   isInFlight: boolean
   attempts: number
   /** An earlier attempt may have stored the batch. */
@@ -35,6 +39,8 @@ class Queue {
   batches: Batch[] = []
   epoch = 0
   sequenceNext = 0
+  /** How many batches have been given a sequence. */
+  numbered = 0
   /** The sequence after the last acknowledged batch. */
   sequenceAcknowledged = 0
   /** The producer has abandoned a batch that has a sequence, and does not know whether the broker stored it. */
@@ -192,6 +198,7 @@ export class KafkaProducer {
     }
     if (batch.sequence === undefined) {
       batch.sequence = queue.sequenceNext
+      batch.number = ++queue.numbered
       queue.sequenceNext += records.length
       if (batch.isInvalid && queue.gap?.epoch !== queue.epoch)
         queue.gap = { epoch: queue.epoch, sequence: batch.sequence }
@@ -209,7 +216,9 @@ export class KafkaProducer {
     const { values, sequence } = batch
     this.brokers.say(`has ${values} acknowledged at ${offset}`)
     this.brokers.setting.count(batch.isUncertain ? '(batches acknowledged in a retry)' : '(batches acknowledged)')
-    if (batch.isInvalid || (offset < 0 && sequence !== undefined))
+    const mayLackOffset =
+      sequence === undefined || (batch.isUncertain && queue.numbered - batch.number! >= KNOWN_BATCHES)
+    if (batch.isInvalid || (offset < 0 && !mayLackOffset))
       throw new Error(`${values} ${batch.isInvalid ? 'with an invalid value ' : ''}are acknowledged at ${offset}`)
     if (queue.gap?.epoch === queue.epoch && sequence! > queue.gap.sequence)
       throw new Error(`${values} are acknowledged as sequence ${sequence}, although ${queue.gap.sequence} was refused`)

@@ -17,3 +17,7 @@ test("Kafka's transactions are atomic, and a stage copies each record once, unde
       expect(counts.faults.get(`(transactions ${outcome} ${how} KIP-890)`)).toBeGreaterThan(0)
   expect(counts.faults.get('(commits of the stage)')).toBeGreaterThan(0)
 })
+
+test('a batch that is repeated after many later ones is stored once, and acknowledged without its offset', async () => {
+  await expect(new KafkaTransactionsStory(184_415_346).run()).resolves.toBeUndefined()
+})
