@@ -46,9 +46,6 @@ export async function fence(
     // Retry if a checkpoint already covers this number: it was free only because the collector had deleted the original commit.
     if ((await bucket.newest('checkpoints/')) >= number) continue
     const handover = follower.handOver()
-    // The new fence may displace an earlier one, whose grace period begins only now.
-    const fences = new Set(handover.manifest.fences.map(commitKey))
-    handover.base.garbage = handover.base.garbage.map(([key, ageMs]) => [key, fences.has(key) ? 0 : ageMs])
     handover.manifest.prepare(commit, frame.length)(newUpdate())
     return handover
   }

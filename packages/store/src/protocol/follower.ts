@@ -180,7 +180,10 @@ export class Follower {
     }
     manifest.addRows(checkpoint.files)
     this.#manifest = manifest
-    this.#base = { commit: number, garbage: checkpoint.garbage, keys }
+    // Any later fence may displace one of these, whose grace period begins only then.
+    const fences = new Set(checkpoint.fences.map(commitKey))
+    const garbage: Checkpoint['garbage'] = checkpoint.garbage.map(([key, ageMs]) => [key, fences.has(key) ? 0 : ageMs])
+    this.#base = { commit: number, garbage, keys }
     this.#update = { ...newUpdate(), isReloaded: true }
     this.#resetSilence()
     return undefined

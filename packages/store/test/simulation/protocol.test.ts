@@ -18,6 +18,9 @@ test('hosts that crash, pause and take over from each other keep one history, an
   expect(failed).toEqual([])
 })
 
-test('a fence that the next writer drops stays for a whole grace period', async () => {
-  await expect(new ProtocolStory(338_826_677).run()).resolves.toBeUndefined()
+test.each([
+  ['the next writer', 338_826_677],
+  ['a writer in between', 184_415_402],
+])('a fence that %s drops stays for a whole grace period', async (_, seed) => {
+  await expect(new ProtocolStory(seed).run()).resolves.toBeUndefined()
 })
