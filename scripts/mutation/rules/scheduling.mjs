@@ -101,7 +101,7 @@ export const SCHEDULING_RULES = [
   ]),
   loss('a lost step has given', 'jobs: an open intent is compared with the occurrence', [
     RECONCILE,
-    'if («!isSame»)',
+    'if («!isOfItem || !isOccurrence(record, item, occurrence)»)',
     'false',
   ]),
   jobs(MODEL, 'a request with ids waits for the step', [

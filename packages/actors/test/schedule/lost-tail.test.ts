@@ -76,6 +76,9 @@ describe('a scheduler whose log has lost its tail', () => {
     runStory,
   )
 
+  test('finishes an interrupted comparison before it appends, even if the loss is missing from the history', () =>
+    runStory(184_415_416))
+
   test.each([
     ['is known', true],
     ['is missing from the history', false],

@@ -107,9 +107,12 @@ export interface Progress {
   readonly target: ScheduleTarget
   /** The next sequence for each partition. While an intent is open, this is the intent's first sequence. */
   readonly sequences: Map<number, number>
-  /** The offset of the entry that completed the last reconciliation, or -1 if there was none. */
+  /** The offset of the entry that completed the last reconciliation, -1 if there was none, or `RECONCILING`. */
   reconciledAt: number
 }
+
+/** A reconciliation has begun, and the next scheduler must finish it. Below -1, which stands for a history without a loss. */
+const RECONCILING = -2
 
 /** The state built from the entries of the schedule's log. Deterministic: the same entries give the same state, live or in a replay. */
 export class ScheduleState {
@@ -165,7 +168,7 @@ export class ScheduleState {
     if (found === undefined) return
     const counts = parts.map(({ ids }) => ids.length)
     this.#endIntent(pending, counts)
-    if (found === 'all') progress.reconciledAt = offset
+    progress.reconciledAt = found === 'all' ? offset : RECONCILING
   }
 
   #endIntent(pending: Pending, counts: readonly number[]): void {
