@@ -142,10 +142,12 @@ export async function museum(entries, { jobs }) {
   /** One incremental build takes the last patch out and puts the next one in. @param {string} cwd @param {string} [patch] */
   async function applyOnly(cwd, patch) {
     const exec = (/** @type {string[]} */ ...[file, ...args]) => promisify(execFile)(file, args, { cwd })
+    const patches = [applied.get(cwd), patch].flatMap((file) => (file === undefined ? [] : readFileSync(file, 'utf8')))
+    const changed = new Set(['packages/actors', ...(patches.join('\n').match(/(?<=^\+\+\+ b\/)packages\/\w+/gm) ?? [])])
     for (const args of [['-R', applied.get(cwd)], [patch]])
       if (!args.includes(undefined)) await exec('git', 'apply', '-C2', ...args.map(String))
     applied.set(cwd, patch)
-    await exec(process.execPath, commandFile('typescript', 'tsc'), '-b', 'packages/actors').catch((error) => {
+    await exec(process.execPath, commandFile('typescript', 'tsc'), '-b', ...changed).catch((error) => {
       throw new Error(`does not compile: ${error.stdout}`)
     })
     await rebundle(cwd)
