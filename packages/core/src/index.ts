@@ -358,6 +358,7 @@ export {
 } from './realms.js'
 export { type CompressOutcome, compressSegment } from './segment/compress-segment.js'
 export { loadGaps } from './segment/gaps.js'
+export { IndexCache } from './segment/index-cache.js'
 export type { RecoveryMode } from './segment/recovery.js'
 export { currentIndex, finishReplacements, listUnmerged } from './segment/replace-segment.js'
 export { type Damage, findSegmentId, type ScanOptions, type ScanResult, scanSegment } from './segment/scan.js'
@@ -378,6 +379,7 @@ export {
 } from './segment/segment-name.js'
 export type {
   GapReason,
+  IndexInterval,
   ReadFill,
   ReadGap,
   ReadPosition,

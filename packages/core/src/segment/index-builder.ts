@@ -97,6 +97,12 @@ export interface IndexedBatch {
 
 /** The last indexed batch whose base offset is at most `offset`, if any. */
 export function findOffset(entries: IndexEntries, offset: number): IndexedBatch | undefined {
+  const count = entriesUpTo(entries, offset)
+  return count === 0 ? undefined : entryAt(entries, count - 1)
+}
+
+/** The number of entries whose base offset is at most `offset`. */
+export function entriesUpTo(entries: IndexEntries, offset: number): number {
   let low = 0
   let high = entries.length / INDEX_ENTRY_NUMBERS
   while (low < high) {
@@ -104,7 +110,7 @@ export function findOffset(entries: IndexEntries, offset: number): IndexedBatch 
     if (entries[middle * INDEX_ENTRY_NUMBERS] <= offset) low = middle + 1
     else high = middle
   }
-  return low === 0 ? undefined : entryAt(entries, low - 1)
+  return low
 }
 
 /** The last indexed batch that is preceded only by records earlier than `timestampMs`. */

@@ -10,9 +10,16 @@ import {
   checkBatchHeader,
 } from '../format/batch.js'
 import type { SegmentGap } from '../format/gaps-file.js'
-import { decodeIndexParts, hex, type IndexEntries, type SegmentIndex } from '../format/index-file.js'
+import {
+  decodeIndexParts,
+  hex,
+  INDEX_ENTRY_NUMBERS,
+  type IndexEntries,
+  offsetEndOfIndex,
+  type SegmentIndex,
+} from '../format/index-file.js'
 import { BATCH_CHECKSUM_FROM, BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
-import type { Region } from '../format/region.js'
+import { Region } from '../format/region.js'
 import type { WalEntry } from '../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { identifySegment, unlessDamaged } from './gaps.js'
@@ -42,6 +49,25 @@ export interface WrittenEnd {
   baseOffset: number
   position: number
 }
+
+/** A segment's index entries. They lead to the offsets below `offsetEnd`, which is the last entry's offset if the segment is open. */
+export interface IndexedSegment {
+  baseOffset: number
+  offsetEnd: number
+  entries: IndexEntries
+  generation: number | undefined
+}
+
+/** Where a read starts, and how far its first fill needs to go, if that is known. */
+export interface IndexInterval {
+  start: ReadPosition
+  end?: WrittenEnd | undefined
+}
+
+/** Reading and verifying a smaller batch costs less than a system call that skips it. */
+const SKIPPED_BYTES_MIN = 8 * 1024
+/** Reused by `narrow`. */
+const batchHeader = Region.allocate(BATCH_HEADER_BYTES)
 
 /** The result of `fill`. The first `bytes` of the region hold consecutive, complete batches. */
 export interface ReadFill {
@@ -103,11 +129,16 @@ export class SegmentReader {
    * segment. With `skip`, reading begins with a gap instead.
    */
   locate(offset: number): ReadPosition {
+    return this.locateSegment(offset).start
+  }
+
+  /** Like `locate`, but also returns the index, if it was needed. */
+  locateSegment(offset: number): { start: ReadPosition; segment?: IndexedSegment } {
     const bases = segmentBases(this.#fs.list(this.#directory))
     let baseOffset = -1
     for (const base of bases) if (base <= offset) baseOffset = base
     if (baseOffset === -1) {
-      if (this.#skip) return readPosition(offset, undefined)
+      if (this.#skip) return { start: readPosition(offset, undefined) }
       const first = bases[0] ?? 0
       throw new WalrusError(
         'OFFSET_OUT_OF_RANGE',
@@ -115,9 +146,49 @@ export class SegmentReader {
         { first, offset },
       )
     }
-    const index = this.#index(baseOffset) ?? this.#growingIndex(baseOffset)
-    const found = offset === baseOffset ? undefined : findOffset(this.#entriesOf(index), offset)
-    return readPosition(baseOffset, found, index.generation)
+    const sealed = this.#index(baseOffset)
+    const index = sealed ?? this.#growingIndex(baseOffset)
+    const { generation } = index
+    if (offset === baseOffset) return { start: readPosition(baseOffset, undefined, generation) }
+    const entries = this.#entriesOf(index)
+    const offsetEnd = sealed === undefined ? (entries.at(-INDEX_ENTRY_NUMBERS) ?? baseOffset) : offsetEndOfIndex(sealed)
+    return {
+      start: readPosition(baseOffset, findOffset(entries, offset), generation),
+      segment: { baseOffset, offsetEnd, entries, generation },
+    }
+  }
+
+  /**
+   * Checks an interval against the segment's current file, and narrows it to the batch that contains `wanted`, as far as that saves
+   * reading. Returns undefined if the file does not have the expected batches, or cannot be read.
+   */
+  narrow({ start, end }: IndexInterval, wanted: number): IndexInterval | undefined {
+    const { baseOffset, generation } = start
+    // The open file may have been replaced or removed.
+    this.close()
+    try {
+      const file = this.#open(baseOffset)
+      if (file === undefined || generation !== this.#generation) return undefined
+      for (let { position, offset } = start; ; ) {
+        const available = file.read(batchHeader.u8, 0, BATCH_HEADER_BYTES, position)
+        const check = checkBatchHeader(batchHeader, 0, available)
+        if (this.#damageOf(batchHeader, 0, available, check, offset, false) !== undefined) return undefined
+        const here = { baseOffset, position, offset, generation }
+        const length = batchLength(batchHeader, 0)
+        if (length < SKIPPED_BYTES_MIN) return { start: here, end }
+        position += length
+        offset += batchRecordCount(batchHeader, 0)
+        if (offset > wanted) return { start: here, end: { baseOffset, position } }
+      }
+    } catch {
+      // The caller then locates the offset from the folder, and that read reports a lasting error.
+      this.close()
+      return undefined
+    }
+  }
+
+  get directory(): string {
+    return this.#directory
   }
 
   /** Finds a position below `highWatermark` that is preceded only by records earlier than `timestampMs`. */

@@ -1,6 +1,7 @@
 import { batchBaseOffset, batchLength, batchRecordCount, batchRecordOffset } from '#core/format/batch.js'
 import { decodeRecords } from '#core/format/record.js'
 import { Region } from '#core/format/region.js'
+import { IndexCache } from '#core/segment/index-cache.js'
 import { type ReadPosition, SegmentReader } from '#core/segment/segment-reader.js'
 import type { FileSystem } from '#core/storage/file-system.js'
 import type { ModelRecord } from './model.js'
@@ -29,6 +30,14 @@ export interface ReadRange extends Range {
   windows?: number
 }
 
+/** Each cache outlives the trims, compactions, truncations and crashes on its disk. */
+const caches = new WeakMap<FileSystem, IndexCache>()
+
+function cacheOf(fs: FileSystem): IndexCache {
+  if (!caches.has(fs)) caches.set(fs, new IndexCache())
+  return caches.get(fs)!
+}
+
 /** Reads the records in `range` as a real reader does, and checks that there is no overlap and no unreported gap. */
 export function readPartition(fs: FileSystem, directory: string, range: ReadRange, skip = false): FoundRecords {
   const records: FoundRecord[] = []
@@ -39,13 +48,13 @@ export function readPartition(fs: FileSystem, directory: string, range: ReadRang
   const bytes = new TextDecoder()
   try {
     let region = Region.allocate(1024)
-    let position =
-      next ??
-      (range.timestampMs === undefined
-        ? reader.locate(range.from)
-        : reader.locateTimestamp(range.timestampMs, range.to))
+    const first =
+      next ?? (range.timestampMs === undefined ? undefined : reader.locateTimestamp(range.timestampMs, range.to))
+    let { start: position, end } =
+      first === undefined ? cacheOf(fs).locate(reader, range.from) : { start: first, end: undefined }
     for (let { offset } = position; windows > 0; windows--) {
-      const fill = reader.fill(position, region, range.to, true)
+      const fill = reader.fill(position, region, range.to, true, end)
+      end = undefined
       if (fill.bytesNeeded !== undefined) {
         region = Region.allocate(fill.bytesNeeded)
         windows++

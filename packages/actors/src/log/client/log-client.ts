@@ -1,4 +1,4 @@
-import { UNNAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
+import { IndexCache, UNNAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
 import { EventedDoorbell, ring } from '../../runtime/lanes/doorbell.js'
 import { claimLaneSlot, releaseLaneSlot } from '../../runtime/lanes/lane-slots.js'
 import { SharedWaits } from '../../runtime/lanes/shared-waits.js'
@@ -61,6 +61,7 @@ export class LogClient {
   readonly waits: SharedWaits
   /** Read buffers for this thread's readers. */
   readonly windows = new WindowStore()
+  readonly indexes = new IndexCache()
   /** Set if this thread writes the log itself. */
   readonly inline: InlineTurns | undefined
   #isClosed = false

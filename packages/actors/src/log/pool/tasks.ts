@@ -5,6 +5,8 @@ import {
   type EncodedError,
   encodeError,
   type FileSystem,
+  IndexCache,
+  type IndexInterval,
   ownWords,
   type ReadGap,
   type ReadPosition,
@@ -75,6 +77,7 @@ const readers = new Map<string, SegmentReader>()
 /** An idle reader is closed after this long, so that it does not pin the disk space of a deleted file. */
 const READER_IDLE_MS = 5_000
 const usedMs = new WeakMap<SegmentReader, number>()
+const indexes = new IndexCache()
 
 async function fileSystemOf({ fileSystem, isCold }: Pick<FillRequest, 'fileSystem' | 'isCold'>): Promise<FileSystem> {
   const fs = await loadFileSystem(fileSystem)
@@ -84,7 +87,8 @@ async function fileSystemOf({ fileSystem, isCold }: Pick<FillRequest, 'fileSyste
 export async function fill(request: FillRequest): Promise<FillReply> {
   try {
     const reader = readerOf(await fileSystemOf(request), request)
-    const start = locate(reader, request.from, request.highWatermark)
+    // Checking a cached position in a stub would cost a request to the object store.
+    const { start } = locate(reader, request.isCold ? undefined : indexes, request.from, request.highWatermark)
     const { buffer, byteOffset, byteLength } = request.memory
     const filled = reader.fill(
       start,
@@ -140,9 +144,15 @@ function closeReader(request: ReaderKey): void {
 }
 
 /** Resolves the start of a read. A complete position is returned unchanged. */
-export function locate(reader: SegmentReader, from: FillRequest['from'], highWatermark: number): ReadPosition {
-  if ('timestampMs' in from) return reader.locateTimestamp(from.timestampMs, highWatermark)
-  return 'position' in from ? from : reader.locate(from.offset)
+export function locate(
+  reader: SegmentReader,
+  cache: IndexCache | undefined,
+  from: FillRequest['from'],
+  highWatermark: number,
+): IndexInterval {
+  if ('timestampMs' in from) return { start: reader.locateTimestamp(from.timestampMs, highWatermark) }
+  if ('position' in from) return { start: from }
+  return cache?.locate(reader, from.offset) ?? { start: reader.locate(from.offset) }
 }
 
 type ReaderKey = Omit<FillRequest, 'from' | 'memory'>

@@ -50,7 +50,7 @@ export class RawReader {
     const reader = this.#readerOf(place)
     try {
       let region = this.#regionOf(bytesWanted)
-      const indexed = locate(reader, from, end.offset)
+      const { start: indexed } = locate(reader, this.#client.indexes, from, end.offset)
       const floor = 'floor' in from ? from.floor : undefined
       const start = floor !== undefined && floor.offset > indexed.offset ? floor : indexed
       let filled = reader.fill(start, region, end.offset, true, end)

@@ -4,6 +4,7 @@ import {
   decodeError,
   type FileSystem,
   INDEX_INTERVAL_BYTES,
+  type IndexCache,
   READ_CHUNK_BYTES,
   SegmentReader,
   systemErrorCode,
@@ -35,6 +36,7 @@ export class ThreadSource implements WindowSource {
   #cold: PoolSource | undefined
   readonly #shared: SharedPartition
   readonly #store: WindowStore
+  readonly #indexes: IndexCache
   readonly #reader: SegmentReader
   #window: ReadWindow | undefined
   #hasFilled = false
@@ -46,6 +48,7 @@ export class ThreadSource implements WindowSource {
     this.#openCold = () => new PoolSource(client, place, options)
     this.#shared = new SharedPartition(client.memory, slot)
     this.#store = client.windows
+    this.#indexes = client.indexes
     this.#reader = new SegmentReader(fs.local ?? fs, directory, { skip })
   }
 
@@ -62,7 +65,7 @@ export class ThreadSource implements WindowSource {
   }
 
   #fill(from: FillRequest['from'], highWatermark: number): Window {
-    const start = locate(this.#reader, from, highWatermark)
+    const { start, end } = locate(this.#reader, this.#indexes, from, highWatermark)
     if (this.#hasFilled && this.#window!.region.byteLength < READ_CHUNK_BYTES) {
       this.#window = this.#store.takeLarger(this.#window!, READ_CHUNK_BYTES)
     }
@@ -70,7 +73,7 @@ export class ThreadSource implements WindowSource {
     this.#window ??= this.#store.takeWindow(FIRST_WINDOW_BYTES)
     let content = refill(this.#window)
     const written = this.#shared.readDurable(this.#written)
-    let filled = this.#reader.fill(start, this.#window.region, highWatermark, true, written)
+    let filled = this.#reader.fill(start, this.#window.region, highWatermark, true, end ?? written)
     if (filled.bytesNeeded !== undefined) {
       this.#window = this.#store.takeLarger(this.#window, filled.bytesNeeded)
       content = refill(this.#window)
