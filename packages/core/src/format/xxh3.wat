@@ -2,7 +2,7 @@
 ;; batch carries. WebAssembly, because its 128-bit vectors do on every platform what JavaScript cannot: some 20 bytes a
 ;; nanosecond, over memory that it shares with JavaScript and that nothing has to be copied into.
 ;;
-;; `npm run wasm` turns this file into xxh3-wasm.ts; a test holds the two together.
+;; `npm run wasm` turns this file into xxh3-code.ts; a test holds the two together.
 (module
   (import "walrus" "memory" (memory 1 65536 shared))
   ;; Where in that memory the 192 bytes of the secret lie. Every instance writes them there, always the same.
@@ -110,9 +110,11 @@
 
   ;; Takes in stripes of 64 bytes, $count of them to each of $blocks blocks; with $scramble, each block ends with a
   ;; scrambling. Pairs of vectors share their shuffles: the products of their 64-bit lanes' halves need two for both.
+  ;; Shuffles limit the speed, so the data is summed in $s0 to $s3, and its lanes are swapped once per block.
   (func $take (param $at i32) (param $blocks i32) (param $count i32) (param $key i32) (param $scramble i32)
     (local $end i32) (local $keyFirst i32)
     (local $a0 v128) (local $a1 v128) (local $a2 v128) (local $a3 v128)
+    (local $s0 v128) (local $s1 v128) (local $s2 v128) (local $s3 v128)
     (local $d0 v128) (local $d1 v128) (local $k0 v128) (local $k1 v128) (local $low v128) (local $high v128)
     (local.set $a0 (global.get $acc0))
     (local.set $a1 (global.get $acc1))
@@ -124,6 +126,10 @@
         (br_if $done (i32.eqz (local.get $blocks)))
         (local.set $key (local.get $keyFirst))
         (local.set $end (i32.add (local.get $at) (i32.shl (local.get $count) (i32.const 6))))
+        (local.set $s0 (v128.const i64x2 0 0))
+        (local.set $s1 (v128.const i64x2 0 0))
+        (local.set $s2 (v128.const i64x2 0 0))
+        (local.set $s3 (v128.const i64x2 0 0))
         (loop $stripe
           (local.set $d0 (v128.load offset=0 (local.get $at)))
           (local.set $d1 (v128.load offset=16 (local.get $at)))
@@ -133,16 +139,10 @@
             (i8x16.shuffle 0 1 2 3 8 9 10 11 16 17 18 19 24 25 26 27 (local.get $k0) (local.get $k1)))
           (local.set $high
             (i8x16.shuffle 4 5 6 7 12 13 14 15 20 21 22 23 28 29 30 31 (local.get $k0) (local.get $k1)))
-          (local.set $a0
-            (i64x2.add (local.get $a0)
-              (i64x2.add
-                (i64x2.extmul_low_i32x4_u (local.get $low) (local.get $high))
-                (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $d0) (local.get $d0)))))
-          (local.set $a1
-            (i64x2.add (local.get $a1)
-              (i64x2.add
-                (i64x2.extmul_high_i32x4_u (local.get $low) (local.get $high))
-                (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $d1) (local.get $d1)))))
+          (local.set $a0 (i64x2.add (local.get $a0) (i64x2.extmul_low_i32x4_u (local.get $low) (local.get $high))))
+          (local.set $s0 (i64x2.add (local.get $s0) (local.get $d0)))
+          (local.set $a1 (i64x2.add (local.get $a1) (i64x2.extmul_high_i32x4_u (local.get $low) (local.get $high))))
+          (local.set $s1 (i64x2.add (local.get $s1) (local.get $d1)))
           (local.set $d0 (v128.load offset=32 (local.get $at)))
           (local.set $d1 (v128.load offset=48 (local.get $at)))
           (local.set $k0 (v128.xor (local.get $d0) (v128.load offset=32 (local.get $key))))
@@ -151,19 +151,25 @@
             (i8x16.shuffle 0 1 2 3 8 9 10 11 16 17 18 19 24 25 26 27 (local.get $k0) (local.get $k1)))
           (local.set $high
             (i8x16.shuffle 4 5 6 7 12 13 14 15 20 21 22 23 28 29 30 31 (local.get $k0) (local.get $k1)))
-          (local.set $a2
-            (i64x2.add (local.get $a2)
-              (i64x2.add
-                (i64x2.extmul_low_i32x4_u (local.get $low) (local.get $high))
-                (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $d0) (local.get $d0)))))
-          (local.set $a3
-            (i64x2.add (local.get $a3)
-              (i64x2.add
-                (i64x2.extmul_high_i32x4_u (local.get $low) (local.get $high))
-                (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $d1) (local.get $d1)))))
+          (local.set $a2 (i64x2.add (local.get $a2) (i64x2.extmul_low_i32x4_u (local.get $low) (local.get $high))))
+          (local.set $s2 (i64x2.add (local.get $s2) (local.get $d0)))
+          (local.set $a3 (i64x2.add (local.get $a3) (i64x2.extmul_high_i32x4_u (local.get $low) (local.get $high))))
+          (local.set $s3 (i64x2.add (local.get $s3) (local.get $d1)))
           (local.set $at (i32.add (local.get $at) (i32.const 64)))
           (local.set $key (i32.add (local.get $key) (i32.const 8)))
           (br_if $stripe (i32.lt_u (local.get $at) (local.get $end))))
+        (local.set $a0
+          (i64x2.add (local.get $a0)
+            (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $s0) (local.get $s0))))
+        (local.set $a1
+          (i64x2.add (local.get $a1)
+            (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $s1) (local.get $s1))))
+        (local.set $a2
+          (i64x2.add (local.get $a2)
+            (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $s2) (local.get $s2))))
+        (local.set $a3
+          (i64x2.add (local.get $a3)
+            (i8x16.shuffle 8 9 10 11 12 13 14 15 0 1 2 3 4 5 6 7 (local.get $s3) (local.get $s3))))
         (if (local.get $scramble) (then
           (local.set $a0
             (i64x2.mul
