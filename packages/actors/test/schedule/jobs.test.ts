@@ -1,13 +1,14 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NameIndex, SLOT_FLOATS } from '#actors/log/schedule/name-index.js'
 import { ScheduleState } from '#actors/log/schedule/schedule-state.js'
+import { ScheduleStore } from '#actors/log/schedule/schedule-store.js'
 import { type ItemOutcome, scheduleId } from '#actors/log/shared/schedule.js'
 import { DueIndex } from '#actors/runtime/due-index.js'
 import { seededRandom } from '#actors/testkit/random.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { type Appended, appendedOf, every, itemOf, jobClientOf } from './jobs-model.js'
 import { JobsStory, queryOf, runLossStory } from './jobs-story.js'
-import { clientOf, ScheduleWorld } from './schedule-world.js'
+import { clientOf, ScheduleWorld, SLACK_BYTES } from './schedule-world.js'
 
 const ONLY = 'schedule/jobs.test'
 const TARGET = { topic: 'a', createdMs: 1 }
@@ -20,6 +21,43 @@ function worldWith(partitions = 1) {
   const send: typeof client = (calls) => world.settled(client(calls))
   const appended = (): Appended[] => world.topics.get('a')!.flatMap(({ records }) => records.map(appendedOf))
   return { world, send, appended, startMs: world.dateMs() + 1000 }
+}
+
+/** What the steps after the intent of 'x' append. 'other' is a record that takes the intent's sequence. */
+type LaterRecords = ['x'] | ['other'] | ['other', 'x']
+
+/** Starts a scheduler whose log ends with the open intent of 'x', which is unreadable until that intent has been settled. */
+async function inheritUnreadable(later: LaterRecords, loss: 'known' | 'unknown' | 'none') {
+  const { world, send, startMs } = worldWith()
+  world.refusing.add('a')
+  // The size causes a checkpoint, so that a replay does not read the item.
+  const { firstId } = await send({ items: [itemOf('x'.padEnd(SLACK_BYTES), startMs, { name: 'x' })] })
+  while (world.failures.length === 0) await world.pass(1)
+  const copy = world.copyLog()
+  if (later.at(-1) !== 'x') await send({ cancelNames: ['x'] })
+  if (later[0] === 'other') await send({ items: [itemOf('other', 0)] })
+  await world.pass(1000)
+  world.refusing.clear()
+  while (world.textsOf('a').length < later.length) await world.pass(1)
+  expect(world.textsOf('a')).toEqual(later)
+  world.damaged.add(firstId)
+  if (loss === 'none') world.takeOver()
+  else world.loseTail(copy, loss === 'known')
+  await world.pass(2000)
+  world.damaged.clear()
+  await world.pass(120_000)
+  expect(await world.settled(world.scheduler.count(TARGET))).toBe(0)
+  return { texts: world.textsOf('a'), warnings: world.failures.filter((text) => text.includes('appended again')) }
+}
+
+/** Makes the current test store its intents as earlier releases do. */
+function omitDigests(): void {
+  const { write } = ScheduleStore.prototype
+  const spy = vi.spyOn(ScheduleStore.prototype, 'write').mockImplementation(function (this: ScheduleStore, change, items) {
+    if (change.type === 'intent') for (const part of change.parts) delete part.digests
+    return write.call(this, change, items)
+  })
+  onTestFinished(() => spy.mockRestore())
 }
 
 describe('records with their own ids, and recurring records', () => {
@@ -37,6 +75,30 @@ describe('records with their own ids, and recurring records', () => {
 
   test('an open intent of an unreadable job does not take a lost manual run for its occurrence', () =>
     runLossStory(580_239_420))
+
+  describe.each(['known', 'unknown'] as const)('an unreadable record in an open intent, after a loss that is %s,', (loss) => {
+    test('is not dropped because another record has taken its sequence', async () => {
+      expect(await inheritUnreadable(['other'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
+    })
+
+    test('is not repeated if it was appended with its sequence', async () => {
+      expect(await inheritUnreadable(['x'], loss)).toEqual({ texts: ['x'], warnings: [] })
+    })
+
+    test('is not repeated if it was appended with a later sequence', async () => {
+      expect(await inheritUnreadable(['other', 'x'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
+    })
+  })
+
+  test.each<[string, LaterRecords, 'known' | 'unknown' | 'none', string[], number]>([
+    ['is settled by its sequence if nothing is lost', ['x'], 'none', ['x'], 0],
+    ['stays pending after a loss, with a warning', ['other'], 'known', ['other', 'x'], 1],
+    ['is repeated only with a warning', ['other', 'x'], 'unknown', ['other', 'x', 'x'], 1],
+  ])("an unreadable record in an earlier release's open intent %s", async (_, later, loss, texts, warningCount) => {
+    omitDigests()
+    const warnings = Array(warningCount).fill(expect.stringMatching(/the ids 0-0,/))
+    expect(await inheritUnreadable(later, loss)).toEqual({ texts, warnings })
+  })
 
   test('a job keeps its generated id, and runs once per period, after its epoch has been merged', async () => {
     const { world, send, appended, startMs } = worldWith()

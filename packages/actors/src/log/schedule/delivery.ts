@@ -13,7 +13,7 @@ import { DueIndex } from '../../runtime/due-index.js'
 import { partitionOfKey } from '../append/partitioner.js'
 import type { ScheduledRecord, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
 import { idOf, recordOf } from './occurrences.js'
-import { appendedFrom, Candidates, countConfirmed } from './reconcile.js'
+import { appendedFrom, Candidates, countConfirmed, digestOf, type Items } from './reconcile.js'
 import { type IntentPart, itemBytes, type Occurrence, type StoredItem } from './schedule-format.js'
 import { keyOf, type Pending, type Progress } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
@@ -108,6 +108,10 @@ export class Delivery {
     return this.#isBehind || lossAt > (this.#progress?.reconciledAt ?? -1)
   }
 
+  #itemsOf(pending: Pending): Items {
+    return { pending, read: this.#store.reader(pending), history: this.#store.history }
+  }
+
   #isAhead({ partition, sequenceNext }: OpenWriter): boolean {
     return sequenceNext > (this.#progress?.sequences.get(partition) ?? 0)
   }
@@ -164,7 +168,8 @@ export class Delivery {
       this.#isBehind = writers.some((writer) => this.#isAhead(writer))
       if (this.#isBehind) return
       const parts = shares.map(({ partition, ids, records, occurrences }, index): IntentPart => {
-        const part = { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
+        const digests = records.map((record, at) => (occurrences[at] ? null : digestOf(record)))
+        const part = { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes), digests }
         return occurrences.some(Boolean) ? { ...part, occurrences } : part
       })
       // Report before the intent, so that a crash cannot leave occurrences out in silence.
@@ -258,9 +263,9 @@ export class Delivery {
         Math.min(Math.max(writers[index].sequenceNext - sequence, 0), ids.length),
       )
       if (intent === this.#inherited) {
-        const items = { pending, read: this.#store.reader(pending), history: this.#store.history }
+        const items = this.#itemsOf(pending)
         for (const [at, part] of intent.entries())
-          counts[at] = await countConfirmed(writers[at], part, counts[at], items)
+          counts[at] = await countConfirmed(writers[at], part, counts[at], items, this.#isInDoubt)
       }
       await this.#store.write({ type: 'appended', target: this.#target, counts })
       this.#isBehind ||= writers.some((writer) => this.#isAhead(writer))
@@ -270,8 +275,8 @@ export class Delivery {
   /** Accounts for the pending items that are already in the topic, and stores the sequences of all its partitions. No intent may be open. */
   async #reconcile(partitions: number): Promise<void> {
     const pending = this.#pending!
-    const { history, state } = this.#store
-    const candidates = new Candidates(pending, history, this.#store.reader(pending), (id, record) =>
+    const { state } = this.#store
+    const candidates = new Candidates(this.#itemsOf(pending), this.#inherited ?? [], (id, record) =>
       (record.partition ?? record.key) === null && partitions > 1
         ? undefined
         : partitionOf(pending, id, record, partitions),
@@ -288,15 +293,21 @@ export class Delivery {
           unread -= records.length
           const part: IntentPart = { partition, sequence: 0, ids: [], bytes: [] }
           const occurrences: (Occurrence | null)[] = []
+          let unmatchedMs = Number.NEGATIVE_INFINITY
           for (const record of records) {
             const item = await candidates.take(partition, record)
-            if (item === undefined) continue
+            if (item === undefined) {
+              unmatchedMs = Math.max(unmatchedMs, record.timestampMs)
+              continue
+            }
             part.ids.push(item.id)
             part.bytes.push(item.bytes)
             occurrences.push(item.occurrence ?? null)
             // Align the part's last sequence with this record, so that no later attempt counts the record again.
             part.sequence = record.sequence + 1 - part.ids.length
           }
+          // Report before the result is stored, because no later attempt reads these records again.
+          this.#reportUnchecked(candidates.takeUnreadable(unmatchedMs))
           if (occurrences.some(Boolean)) part.occurrences = occurrences
           if (part.ids.length > 0) await this.#storeFound([part], 'some')
         }
@@ -345,6 +356,13 @@ export class Delivery {
   #reportUnread(partition: number, count: number): void {
     const message = `${SCHEDULE_TOPIC} has lost track of ${count} records that partition ${partition} no longer has because of trimming, compaction or damage; they may be appended again`
     this.#report(new WalrusError('OFFSET_OUT_OF_RANGE', message))
+  }
+
+  #reportUnchecked(ids: readonly number[]): void {
+    if (ids.length === 0) return
+    const shownIds = ids.map((id) => idOf(this.#store.history, id)).join(', ')
+    const message = `${SCHEDULE_TOPIC} has lost its end, and cannot read the records with the ids ${shownIds}, which may already be in the topic; they are appended again once they are readable, so unschedule those that the topic has`
+    this.#report(new WalrusError('SEGMENT_CORRUPT', message, { offset: ids[0] }))
   }
 
   #report(error: Error): void {

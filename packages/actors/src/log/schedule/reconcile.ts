@@ -27,6 +27,8 @@ import { type OpenWriter, producerNameOf } from './writer-pool.js'
 
 /** The search for a sequence starts this many offsets before the partition's end, and doubles the distance each time. */
 const SPAN_MIN = 16
+/** 96 bits in base 64, as many as the hash of a name has. Intents store digests, so this is part of the format. */
+const DIGEST_LENGTH = 16
 
 /** A record that the scheduler's producer appended to a target. */
 export interface AppendedRecord {
@@ -37,10 +39,11 @@ export interface AppendedRecord {
   occurrence: OccurrenceMark | undefined
 }
 
-function digestOf({ key, headers, value }: Omit<ScheduledRecord, 'partition'>): string {
+/** Identifies a record by its contents. */
+export function digestOf({ key, headers, value }: Omit<ScheduledRecord, 'partition'>): string {
   const hash = createHash('sha256')
   for (const part of [key, headers, value]) hash.update(`${part?.length}:`).update(part ?? '')
-  return hash.digest('base64')
+  return hash.digest('base64').slice(0, DIGEST_LENGTH)
 }
 
 /** Yields the producer's records from offset `from` to about `end`, one read at a time. Skips trimmed and corrupt records. */
@@ -98,30 +101,48 @@ export async function* appendedFrom(
   }
 }
 
+/** One target's pending items, and the history of the log that stores them. */
+export interface Items {
+  pending: Pending
+  read: ItemReader
+  history: History
+}
+
+/** Whether the mark names the item with this id. `item` is undefined if it is unreadable. */
+function namesItem(
+  { job }: OccurrenceMark,
+  id: number,
+  item: StoredItem | undefined,
+  { pending, history }: Items,
+): boolean {
+  return item === undefined ? findItem(pending, history, job) === id : idOf(history, id, item) === job
+}
+
 /**
  * Returns how many of an intent's first `count` items were really appended with its sequences. A lost step may have used those sequences
- * for other items. If the record is no longer readable, or an item that does not recur, the sequence alone decides.
+ * for other items. If the record is no longer readable, the sequence alone decides. It also decides for an unreadable item without a
+ * digest, unless there is a sign of a loss: `isInDoubt`, or a producer that is beyond the intent.
  */
 export async function countConfirmed(
   open: OpenWriter,
-  { sequence, ids, occurrences }: IntentPart,
+  { sequence, ids, digests, occurrences }: IntentPart,
   count: number,
-  { pending, read, history }: { pending: Pending; read: ItemReader; history: History },
+  items: Items,
+  isInDoubt: boolean,
 ): Promise<number> {
+  const isAfterLoss = isInDoubt || open.sequenceNext > sequence + ids.length
   for await (const records of appendedFrom(open, sequence)) {
     for (const record of records) {
       const index = record.sequence - sequence
       if (index >= count) return count
-      const item = await unlessDamaged(read(ids[index]))
+      const item = await unlessDamaged(items.read(ids[index]))
       const occurrence = occurrences?.[index]
       if (!occurrence) {
-        if (item !== undefined && digestOf(item) !== record.digest) return index
+        const digest = item === undefined ? digests?.[index] : digestOf(item)
+        if (digest == null ? isAfterLoss : digest !== record.digest) return index
         continue
       }
-      const job = record.occurrence?.job
-      const isOfItem =
-        job !== undefined &&
-        (item ? idOf(history, ids[index], item) === job : findItem(pending, history, job) === ids[index])
+      const isOfItem = record.occurrence !== undefined && namesItem(record.occurrence, ids[index], item, items)
       if (!isOfItem || !isOccurrence(record, item, occurrence)) return index
     }
   }
@@ -157,24 +178,28 @@ export class Candidates {
   readonly #queues = new Map<string, { items: Candidate[]; at: number }>()
   /** The items without an explicit partition, by digest, in delivery order. The topic may have grown since they were appended. */
   readonly #movable = new Map<string, Candidate[]>()
-  readonly #pending: Pending
-  readonly #history: History
-  readonly #read: ItemReader
+  /** What the inherited intent says about its items, by id. This replaces an item that is unreadable. */
+  readonly #intended = new Map<number, { partition: number; digest: string; bytes: number }>()
+  /** The items that are unreadable and have no digest, in delivery order. No record can match them. */
+  readonly #unreadable: Candidate[] = []
+  readonly #items: Items
   readonly #partitionOf: PartitionOf
   readonly isEmpty: boolean
 
   /** Ignores the items that were scheduled after the loss, unless they recur. Those may continue an item that the log has lost. */
-  constructor(pending: Pending, history: History, read: ItemReader, partitionOf: PartitionOf) {
+  constructor(items: Items, inherited: readonly IntentPart[], partitionOf: PartitionOf) {
+    const { pending, history } = items
     const idEnd = history.at(-1)!.offset
     const { ids, dueMs } = pending.dueItems()
     this.#all = Array.from(ids, (id, at) => ({ id, dueMs: dueMs[at], bytes: 0, isTaken: false }))
       .filter(({ id }) => id < idEnd && pending.recurring.get(id) === undefined)
       .sort((one, other) => one.dueMs - other.dueMs || one.id - other.id)
     this.isEmpty = this.#all.length === 0 && pending.recurring.size === 0
-    this.#pending = pending
-    this.#history = history
-    this.#read = read
+    this.#items = items
     this.#partitionOf = partitionOf
+    for (const { partition, ids, bytes, digests = [] } of inherited)
+      for (const [at, digest] of digests.entries())
+        if (digest !== null) this.#intended.set(ids[at], { partition, digest, bytes: bytes[at] })
   }
 
   /** Returns the item that matches the record, if any. */
@@ -188,23 +213,30 @@ export class Candidates {
     return this.#recurring(occurrence, timestampMs)
   }
 
+  /** Returns the ids of the unreadable items that an unmatched record with this timestamp may stand for. Returns each id only once. */
+  takeUnreadable(timestampMs: number): number[] {
+    const count = this.#unreadable.findLastIndex(({ dueMs }) => dueMs <= timestampMs) + 1
+    return this.#unreadable.splice(0, count).map(({ id }) => id)
+  }
+
   /** Finds the item that a lost `runScheduled` has appended before its due time. */
   async #runEarly(mark: OccurrenceMark, digest: string): Promise<Candidate | undefined> {
-    const id = findItem(this.#pending, this.#history, mark.job)
+    const { pending, history, read } = this.#items
+    const id = findItem(pending, history, mark.job)
     const candidate = id === undefined ? undefined : this.#all.find((each) => each.id === id && !each.isTaken)
-    const item = candidate && (await unlessDamaged(this.#read(candidate.id)))
+    const item = candidate && (await unlessDamaged(read(candidate.id)))
     if (item === undefined || !isMapOrNull(item.headers)) return undefined
     if (digestOf(recordOf(item, mark)) !== digest) return undefined
     return Object.assign(candidate!, { isTaken: true, bytes: itemBytes(item) })
   }
 
   async #recurring(mark: OccurrenceMark, timestampMs: number): Promise<Candidate | undefined> {
-    const { job, dueMs } = mark
-    const id = findItem(this.#pending, this.#history, job)
-    if (id === undefined || this.#pending.recurring.get(id) === undefined) return undefined
-    const item = await unlessDamaged(this.#read(id))
-    if (item !== undefined && idOf(this.#history, id, item) !== job) return undefined
-    return { id, dueMs, bytes: 0, isTaken: true, occurrence: foundOccurrence(item, mark, timestampMs) }
+    const { pending, history, read } = this.#items
+    const id = findItem(pending, history, mark.job)
+    if (id === undefined || pending.recurring.get(id) === undefined) return undefined
+    const item = await unlessDamaged(read(id))
+    if (!namesItem(mark, id, item, this.#items)) return undefined
+    return { id, dueMs: mark.dueMs, bytes: 0, isTaken: true, occurrence: foundOccurrence(item, mark, timestampMs) }
   }
 
   /** Items are appended to a partition in order, so only the first unmatched one can match. */
@@ -233,8 +265,8 @@ export class Candidates {
   }
 
   async #index(item: Candidate): Promise<void> {
-    const record = await unlessDamaged(this.#read(item.id))
-    if (record === undefined) return
+    const record = await unlessDamaged(this.#items.read(item.id))
+    if (record === undefined) return this.#indexUnreadable(item)
     item.bytes = itemBytes(record)
     const digest = digestOf(record)
     if (record.partition === null) {
@@ -242,7 +274,17 @@ export class Candidates {
       this.#movable.get(digest)!.push(item)
     }
     const partition = this.#partitionOf(item.id, record)
-    if (partition === undefined) return
+    if (partition !== undefined) this.#enqueue(item, partition, digest)
+  }
+
+  #indexUnreadable(item: Candidate): void {
+    const intended = this.#intended.get(item.id)
+    if (intended === undefined) return void this.#unreadable.push(item)
+    item.bytes = intended.bytes
+    this.#enqueue(item, intended.partition, intended.digest)
+  }
+
+  #enqueue(item: Candidate, partition: number, digest: string): void {
     const key = `${partition} ${digest}`
     if (!this.#queues.has(key)) this.#queues.set(key, { items: [], at: 0 })
     this.#queues.get(key)!.items.push(item)

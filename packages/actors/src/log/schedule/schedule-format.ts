@@ -39,6 +39,11 @@ export interface IntentPart {
   ids: number[]
   /** The size of each item; see `itemBytes`. */
   bytes: number[]
+  /**
+   * The `digestOf` each item, which identifies its record even if the item becomes unreadable. Null for a recurring item. Earlier releases
+   * omit and ignore this, and an intent with `found` has none.
+   */
+  digests?: (string | null)[] | undefined
   /** Set if some of the items recur, with null for the others. A recurring item's id is in `ids` once for each occurrence. */
   occurrences?: (Occurrence | null)[] | undefined
 }
