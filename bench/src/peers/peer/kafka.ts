@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { VALUES } from '../payloads.js'
@@ -112,10 +112,23 @@ function brokerPlan(classPath: string, directory: string, port: number): ServerP
     command: { file: 'java', arguments: [...HEAP, ...JVM, '-cp', classPath, 'kafka.Kafka', properties] },
     async before() {
       writeFileSync(properties, brokerProperties(directory, port, await freePort()))
-      const format = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties]
-      await promisify(execFile)('java', format)
+      await format(classPath, properties, join(directory, 'log'))
     },
   }
+}
+
+/** The files of a newly formatted log directory, by name. They are the same for every run, and Kafka's tool takes seconds to write them. */
+let formatted: [name: string, bytes: Buffer][] | undefined
+
+async function format(classPath: string, properties: string, directory: string): Promise<void> {
+  if (formatted === undefined) {
+    const words = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties]
+    await promisify(execFile)('java', words)
+    formatted = readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))])
+    return
+  }
+  mkdirSync(directory)
+  for (const [name, bytes] of formatted) writeFileSync(join(directory, name), bytes)
 }
 
 function brokerProperties(directory: string, port: number, controllerPort: number): string {
