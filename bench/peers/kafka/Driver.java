@@ -82,8 +82,11 @@ public final class Driver {
   static double replayAll(int readers, List<String> topics, long[] records) throws Exception {
     List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
     List<Thread> threads = new ArrayList<>();
+    var settings = consumerSettings();
+    // The client prefetches past a topic's end, and the next topic has to wait for that fetch: by default, half a second.
+    settings.put("fetch.max.wait.ms", "1");
     for (int reader = 0; reader < readers; reader++) {
-      var consumer = new KafkaConsumer<byte[], byte[]>(consumerSettings());
+      var consumer = new KafkaConsumer<byte[], byte[]>(settings);
       consumers.add(consumer);
       threads.add(new Thread(() -> {
         try {
@@ -169,11 +172,8 @@ public final class Driver {
       counts.lazySet(index, ++sums[0]);
       return sums[0];
     };
-    List<Double> loads = new ArrayList<>();
-    work.get("loads").forEach(load -> loads.add(load.asDouble()));
     long fromNs = System.nanoTime();
-    tails = tail.produce(loads, work.get("mostSeconds").asDouble(), work.get("seconds").asDouble(),
-        work.get("recordsMax").asLong(), sender, producer::flush);
+    tails = tail.produce(work, sender, producer::flush);
     return new Result(sums[0], sums[1], fromNs, System.nanoTime());
   }
 

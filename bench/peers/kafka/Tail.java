@@ -1,3 +1,4 @@
+import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -40,6 +41,7 @@ final class Tail {
     long send() throws Exception;
   }
 
+  private long sent;
   private volatile long received;
   private volatile Schedule schedule;
 
@@ -62,37 +64,48 @@ final class Tail {
     thread.start();
   }
 
-  /** Measures the maximum rate, then runs at each load. */
-  List<Map<String, Object>> produce(List<Double> loads, double mostSeconds, double seconds, long recordsMax, Sender sender, Runnable flush)
-      throws Exception {
-    long phaseNs = (long) (seconds * 1e9);
-    long recordsPerPhase = recordsMax / (loads.size() + 1);
+  /** Runs the phases that bench/src/peers/node-driver/paced.ts describes. */
+  List<Map<String, Object>> produce(JsonNode work, Sender sender, Runnable flush) throws Exception {
+    List<Double> loads = new ArrayList<>();
+    work.get("loads").forEach(load -> loads.add(load.asDouble()));
+    long recordsPerPhase = work.get("recordsMax").asLong() / (loads.size() + 1);
     // The first record proves that the reader has opened the topic.
-    long sent = sender.send();
-    untilReceived(sent, flush);
-    long startNs = System.nanoTime();
-    while (sent < recordsPerPhase && System.nanoTime() - startNs < mostSeconds * 1e9) sent = sender.send();
-    untilReceived(sent, flush);
-    double most = sent / ((System.nanoTime() - startNs) / 1e9);
+    sent = sender.send();
+    untilReceived(flush);
+    double unit = 1;
+    if (work.get("kind").asText().equals("steady")) unit = recordsPerSecondMax(work.get("mostSeconds").asDouble(), sender, flush);
+    else produceAt(loads.get(0), work.get("warmUpSeconds").asDouble(), recordsPerPhase, sender, flush);
 
     List<Map<String, Object>> tails = new ArrayList<>();
     for (double load : loads) {
-      long first = sent;
-      var current = Schedule.of(most * load, first);
-      schedule = current;
-      while (System.nanoTime() - current.startNs < phaseNs && sent - first < recordsPerPhase) {
-        long due = current.dueAt(System.nanoTime() - current.startNs);
-        while (sent - first < due) sent = sender.send();
-        LockSupport.parkNanos(current.nsOf(sent) - System.nanoTime());
-      }
-      double elapsed = (System.nanoTime() - current.startNs) / 1e9;
-      untilReceived(sent, flush);
-      tails.add(Map.of("load", load, "recordsPerSecond", (sent - first) / elapsed, "buckets", current.buckets));
+      double achieved = produceAt(unit * load, work.get("seconds").asDouble(), recordsPerPhase, sender, flush);
+      tails.add(Map.of("load", load, "recordsPerSecond", achieved, "buckets", schedule.buckets));
     }
     return tails;
   }
 
-  private void untilReceived(long sent, Runnable flush) throws InterruptedException {
+  private double recordsPerSecondMax(double seconds, Sender sender, Runnable flush) throws Exception {
+    long startNs = System.nanoTime();
+    while (System.nanoTime() - startNs < seconds * 1e9) sent = sender.send();
+    untilReceived(flush);
+    return sent / ((System.nanoTime() - startNs) / 1e9);
+  }
+
+  /** Returns the rate at which the reader received the records. */
+  private double produceAt(double recordsPerSecond, double seconds, long recordsMax, Sender sender, Runnable flush) throws Exception {
+    long first = sent;
+    var current = Schedule.of(recordsPerSecond, first);
+    schedule = current;
+    while (System.nanoTime() - current.startNs < seconds * 1e9 && sent - first < recordsMax) {
+      long due = current.dueAt(System.nanoTime() - current.startNs);
+      while (sent - first < due) sent = sender.send();
+      LockSupport.parkNanos(current.nsOf(sent) - System.nanoTime());
+    }
+    untilReceived(flush);
+    return (sent - first) / ((System.nanoTime() - current.startNs) / 1e9);
+  }
+
+  private void untilReceived(Runnable flush) throws InterruptedException {
     flush.run();
     while (received < sent) Thread.sleep(1);
   }

@@ -71,10 +71,9 @@ func follow(address, topic string) *follower {
 	return one
 }
 
-// Measures the maximum rate, then runs at each load.
+// Runs the phases that bench/src/peers/node-driver/paced.ts describes.
 func (one *producer) produceTails(topic string, reader *follower, count *atomic.Uint64) (result, []tail) {
 	var sum result
-	phase := seconds(one.work.Seconds)
 	recordsPerPhase := one.work.RecordsMax / uint64(len(one.work.Loads)+1)
 	received := func() {
 		<-one.js.PublishAsyncComplete()
@@ -83,21 +82,18 @@ func (one *producer) produceTails(topic string, reader *follower, count *atomic.
 		}
 	}
 
-	// The first record proves that the reader has opened the topic.
-	one.send(topic, &sum)
-	received()
-	start := time.Now()
-	for sum.records < recordsPerPhase && time.Since(start) < seconds(one.work.MostSeconds) {
-		one.send(topic, &sum)
-		count.Store(sum.records)
+	recordsPerSecondMax := func() float64 {
+		start := time.Now()
+		for time.Since(start) < seconds(one.work.MostSeconds) {
+			one.send(topic, &sum)
+			count.Store(sum.records)
+		}
+		received()
+		return float64(sum.records) / time.Since(start).Seconds()
 	}
-	received()
-	most := float64(sum.records) / time.Since(start).Seconds()
-
-	var tails []tail
-	for _, load := range one.work.Loads {
+	produceAt := func(load, unit float64, phase time.Duration) tail {
 		first := sum.records
-		schedule := newSchedule(most*load, first)
+		schedule := newSchedule(unit*load, first)
 		reader.schedule.Store(schedule)
 		for time.Since(schedule.start) < phase && sum.records-first < recordsPerPhase {
 			due := schedule.dueAt(time.Since(schedule.start))
@@ -107,9 +103,22 @@ func (one *producer) produceTails(topic string, reader *follower, count *atomic.
 			count.Store(sum.records)
 			sleepUntil(schedule.timeOf(sum.records))
 		}
-		elapsed := time.Since(schedule.start).Seconds()
 		received()
-		tails = append(tails, tail{load, float64(sum.records-first) / elapsed, schedule.buckets})
+		return tail{load, float64(sum.records-first) / time.Since(schedule.start).Seconds(), schedule.buckets}
+	}
+
+	// The first record proves that the reader has opened the topic.
+	one.send(topic, &sum)
+	received()
+	unit := 1.0
+	if one.work.Kind == "steady" {
+		unit = recordsPerSecondMax()
+	} else {
+		produceAt(one.work.Loads[0], unit, seconds(one.work.WarmUpSeconds))
+	}
+	var tails []tail
+	for _, load := range one.work.Loads {
+		tails = append(tails, produceAt(load, unit, seconds(one.work.Seconds)))
 	}
 	sum.end = time.Now()
 	return sum, tails

@@ -5,6 +5,8 @@ import { STEADY_MINUTES } from './workload.js'
 export interface Arguments {
   only: string[]
   workloads: string[]
+  /** The root of an earlier release's build. */
+  earlier: string | undefined
   rounds: number
   /** If undefined, the value is taken from the resumed results, or else from the default. */
   seconds: number | undefined
@@ -33,6 +35,7 @@ public package registries into the user's cache directory. The written records a
 
   --only NAME...       only these peers, and the log itself (see --list)
   --workload NAME...   only these workloads (see --list)
+  --earlier RELEASE    also measure this earlier build of the log: a version such as 0.5.0, a commit, or a built directory
   --rounds N           rounds (7)
   --minutes N          time limit, including setup; runs whole rounds, starting with the workloads that have an aim
   --steady-minutes N   length of the 'steady' workload for each peer that supports it (60)
@@ -66,6 +69,7 @@ export function parseArguments(words: readonly string[], names: { peers: string[
   return {
     only,
     workloads,
+    earlier: values.earlier,
     rounds: positive('rounds', values.rounds, true) ?? ROUNDS,
     seconds: positive('seconds', values.seconds),
     bytesMax: inBytes(positive('mebibytes-max', values['mebibytes-max'])),
@@ -87,6 +91,7 @@ export function parseArguments(words: readonly string[], names: { peers: string[
 const OPTIONS = {
   only: { type: 'string', multiple: true },
   workload: { type: 'string', multiple: true },
+  earlier: { type: 'string' },
   rounds: { type: 'string' },
   seconds: { type: 'string' },
   'mebibytes-max': { type: 'string' },

@@ -13,23 +13,29 @@ export interface FigureColumn {
   title: string
   digits: number
   isMoreBetter?: boolean
+  /** For a latency of `tail`: the rate at which it is measured. */
+  load?: number
 }
 
 export const PERCENTILES = [0.5, 0.9, 0.99, 0.999, 0.9999]
 
 export const tailName = (load: number, share: number): string => `p${share * 100} at ${load}`
 const rateName = (load: number): string => `records/s at ${load}`
-const percent = (share: number): string => `${Number((share * 100).toFixed(2))} %`
+
+/** A run has sustained a rate if it achieved this share of it. Otherwise its latencies only reflect the length of the run. */
+export const SUSTAINED_SHARE = 0.9
+export const CANNOT_SUSTAIN = 'cannot sustain'
 
 /** The table columns. Ratios and bar charts use the first column. Lower values are better unless `isMoreBetter` is set. */
 export const COLUMNS: Record<Exclude<Kind, 'rate'>, readonly FigureColumn[]> = {
   tail: [...TAIL_LOADS].reverse().flatMap((load) => [
     ...[0.99, 0.5, 0.999].map((share) => ({
       name: tailName(load, share),
-      title: `ms at ${percent(load)}: p${Number((share * 100).toFixed(2))}`,
+      title: `ms at ${load.toLocaleString('en-US')}/s: p${Number((share * 100).toFixed(2))}`,
       digits: 2,
+      load,
     })),
-    { name: rateName(load), title: 'at records/s', digits: 0 },
+    { name: rateName(load), title: 'achieved records/s', digits: 0 },
   ]),
   steady: [
     { name: tailName(STEADY_LOAD, 0.99), title: 'ms: p99', digits: 2 },
@@ -56,6 +62,14 @@ export const COLUMNS: Record<Exclude<Kind, 'rate'>, readonly FigureColumn[]> = {
   ],
 }
 
+/** Whether the peer ran at `load`, and fell behind in at least half of its rounds. */
+export function cannotSustain(rounds: readonly ({ figures?: Figures } | null)[], load: number | undefined): boolean {
+  if (load === undefined) return false
+  const runs = rounds.filter((round) => round?.figures?.[rateName(load)] !== undefined)
+  const behind = runs.filter((round) => round?.figures?.[tailName(load, 0.99)] === undefined)
+  return behind.length > 0 && 2 * behind.length >= runs.length
+}
+
 export function figuresOf(
   { tails, delays, records, seconds }: Written,
   course: readonly Moment[] = [],
@@ -67,6 +81,8 @@ export function figuresOf(
 
 function figuresOfTail({ load, recordsPerSecond, buckets }: Tail): Figures {
   const figures: Figures = { [rateName(load)]: recordsPerSecond }
+  // The load of `steady` is a fraction, so it always passes.
+  if (recordsPerSecond < SUSTAINED_SHARE * load) return figures
   for (const share of PERCENTILES) {
     const ms = percentileMs(buckets, share)
     if (ms !== null) figures[tailName(load, share)] = ms

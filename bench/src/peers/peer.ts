@@ -20,7 +20,7 @@ export interface InstalledPeer {
   cannot?: Partial<Record<Kind | 'topics', string>>
   /** The workload's durability and depth, in terms of the peer's own options. */
   settings(workload: Workload): string
-  /** Folder with the peer's Node packages. */
+  /** Folder with the peer's Node packages. For the log, the root of its build. */
   packages?: string
   /** Overrides the default warm-up time, for a peer whose JIT needs longer. */
   warmUpSeconds?: number

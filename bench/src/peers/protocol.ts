@@ -4,7 +4,7 @@
  *
  *   driver                                            harness
  *   opens, and writes to warm-up topics for `warmUpSeconds`
- *   { event: 'ready' }                    ─────────►  samples the processes' counters
+ *   { event: 'ready' }                    ─────────►  syncs the file system, warms memory, samples the processes' counters
  *                                         ◄─────────  write
  *   all producers start together, stop after `seconds` or `recordsMax`, and wait for all acknowledgements
  *   { event: 'written', … }               ─────────►  samples them again
@@ -14,9 +14,9 @@
  *                                         ◄─────────  end
  *   closes, and exits with 0
  *
- * `kind` selects what happens between `write` and `written` (see `workload.ts`). `steady` skips `replay`. For `kill`, the peer's
- * processes are killed before `replay`, and restarted with `written` set in the assignment. The driver then reopens its data, sends
- * `ready` once it could accept writes, and waits for `replay`.
+ * `kind` selects what happens between `write` and `written` (see `workload.ts`). `steady` skips `replay`. Without fsync,
+ * the harness kills the driver instead of sending `end`. For `kill`, the peer's processes are killed before `replay`, and restarted with
+ * `written` set in the assignment. The driver then reopens its data, sends `ready` once it could accept writes, and waits for `replay`.
  *
  * On a mismatch or any other failure, the driver prints the reason to standard error and exits with a nonzero code.
  */
@@ -24,9 +24,9 @@ import type { Durability, Kind } from './workload.js'
 
 export interface Assignment {
   kind: Kind
-  /** For `tail` and `steady`: the loads, as fractions of the maximum sustained rate. Each load runs for `seconds`. */
+  /** For `tail` and `steady`: the loads, as in `Workload.loads`. Each load runs for `seconds`. */
   loads: readonly number[]
-  /** How long to measure the maximum sustained rate. */
+  /** For `steady`: how long to measure the maximum sustained rate. */
   mostSeconds: number
   /** Retention limit per topic; 0 keeps everything. */
   retainBytes: number
@@ -57,7 +57,7 @@ export interface Assignment {
   sampleMs: number
   /** Where the peer's server listens, if it has one. */
   address: string
-  /** Folder with the peer's Node packages, if it has any. */
+  /** Folder with the peer's Node packages, if it has any. For the log, the root of its build. */
   packages: string
 }
 
@@ -83,7 +83,7 @@ export interface Written {
 
 export interface Tail {
   load: number
-  /** The actual send rate. At a load of 1, it equals the maximum sustained rate. */
+  /** The achieved rate: the records sent, divided by the time until the reader received the last one. */
   recordsPerSecond: number
   /** Histogram of the time from when a record was due until it was received (see `latencies.ts`). */
   buckets: number[]

@@ -3,7 +3,7 @@ import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
 
 /** Version of the format and the method. Rounds of different versions cannot be combined. */
-export const RESULTS_VERSION = 3
+export const RESULTS_VERSION = 4
 
 /** The content of `benchmarks.json`, from which the whole page is generated. */
 export interface Results {

@@ -1,5 +1,5 @@
 import { existsSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { UsageError } from '../arguments.js'
 import { makeRunDirectory, removeTree } from '../disk.js'
 import type { Arguments } from './arguments.js'
@@ -7,6 +7,8 @@ import { describeMachine } from './machine.js'
 import { hasAim } from './page/goals.js'
 import { encodePayloads, makePayloads } from './payloads.js'
 import { PEERS } from './peer/peers.js'
+import { CURRENT, earlierWalrusNode } from './peer/walrus-node.js'
+import type { Peer } from './peer.js'
 import { RESULTS_VERSION, type Results } from './results.js'
 import { readResults, resumeResults, without, writeResults } from './resume.js'
 import { type Contender, type Progress, setUpAll } from './run/contenders.js'
@@ -38,8 +40,7 @@ export async function runAll(
   const workloads = chosenOf(WORKLOADS, chosen.workloads, earlier?.settings.workloads).map((workload) =>
     workload.kind === 'steady' ? steadyWorkload(chosen.steadyMinutes) : workload,
   )
-  // The log always runs, because it is the reference.
-  const peers = [PEERS[0], ...chosenOf(PEERS.slice(1), chosen.only, earlier?.peers)]
+  const peers = peersOf(chosen, earlier)
   const { contenders, results: found } = await setUpAll(peers, workloads, tools, progress)
   const seconds = chosen.seconds ?? earlier?.settings.seconds ?? SECONDS
   const bytesMax = chosen.bytesMax ?? earlier?.settings.bytesMax ?? BYTES_MAX
@@ -63,6 +64,21 @@ export async function runAll(
   if (chosen.countSyncs) await countSyncs(contenders, workloads, settings, progress)
   keep()
   return results
+}
+
+/** The log always runs, because it is the reference. An earlier build runs right after it, and with inline writers if the log does. */
+function peersOf(chosen: Arguments, resumed: Results | undefined): Peer[] {
+  const others = chosenOf(PEERS.slice(1), chosen.only, resumed?.peers)
+  if (chosen.earlier === undefined) return [PEERS[0], ...others]
+  const root = resolve(chosen.earlier)
+  if (!existsSync(join(root, 'dist/index.js')))
+    throw new UsageError(`--earlier needs a build with dist/index.js; ${root} has none`)
+  const [earlier, earlierInline] = earlierWalrusNode(root)
+  return [
+    PEERS[0],
+    earlier,
+    ...others.flatMap((peer) => (peer.name === CURRENT.inline ? [peer, earlierInline] : [peer])),
+  ]
 }
 
 /** Selects the items listed in `names`. If there are no names, selects the items that are in the earlier results, or else all items. */

@@ -15,6 +15,9 @@ export interface Comparison extends Summary {
   /** The median per-round ratio of the peer's value to ours, over the rounds that both completed. Noise in a round affects both alike. */
   ratio: number | null
   ratioSpread: [number, number] | null
+  /** The per-round values and ratios. */
+  values: number[]
+  ratios: number[]
 }
 
 export function summarize(values: readonly number[]): Summary | undefined {
@@ -30,7 +33,10 @@ export function summarize(values: readonly number[]): Summary | undefined {
 
 type Rounds = readonly (Measurement | null)[]
 
-/** Summarizes one of a peer's metrics over the rounds, and compares it with ours. Returns undefined if no round has the metric. */
+/**
+ * Summarizes one of a peer's metrics over the rounds, and compares it with ours. Returns undefined unless most of the completed rounds have
+ * the metric, so that a peer that rarely sustains a rate is not judged by its best rounds.
+ */
 export function compare(
   rounds: Rounds,
   ours: Rounds,
@@ -50,13 +56,28 @@ export function compare(
     if (own !== null && own > 0) ratios.push(value / own)
   }
   const summary = summarize(values)
-  if (summary === undefined) return undefined
+  if (summary === undefined || 2 * values.length <= rounds.filter((round) => round !== null).length) return undefined
   const isCompared = ratios.length > 0
   return {
     ...summary,
+    values,
+    ratios,
     ratio: isCompared ? median(ratios) : null,
     ratioSpread: isCompared ? [Math.min(...ratios), Math.max(...ratios)] : null,
   }
+}
+
+/** The factor within which the middle rounds must lie for their median to be published. */
+export const NARROW_FACTOR = 1.5
+/** Fewer rounds than this show nothing about the spread. */
+export const NARROW_ROUNDS_MIN = 3
+
+/** Whether the values agree, once the lowest and the highest quarter (rounded down) are left out. */
+export function isNarrow(values: readonly number[]): boolean {
+  if (values.length < NARROW_ROUNDS_MIN) return false
+  const sorted = [...values].sort((left, right) => left - right)
+  const outer = Math.floor(sorted.length / 4)
+  return sorted[sorted.length - 1 - outer] <= NARROW_FACTOR * sorted[outer]
 }
 
 export function workloadOf(peer: PeerResults, workload: string): WorkloadResults | undefined {

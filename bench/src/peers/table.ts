@@ -1,4 +1,4 @@
-import { COLUMNS } from './figures.js'
+import { CANNOT_SUSTAIN, COLUMNS, cannotSustain } from './figures.js'
 import type { Peer } from './peer.js'
 import type { PeerResults, Results } from './results.js'
 import { compare, roundsOf, workloadOf } from './statistics.js'
@@ -11,7 +11,7 @@ export function formatResults(results: Results): string {
 
 function formatWorkload(results: Results, { name, title, kind }: Workload): string {
   const ours = roundsOf(results, results.peers[0].name, name)
-  const lines = results.peers.map((peer) => `  ${peer.name.padEnd(24)} ${formatPeer(peer, name, kind, ours)}`)
+  const lines = results.peers.map((peer) => `  ${peer.name.padEnd(26)} ${formatPeer(peer, name, kind, ours)}`)
   return [title, ...lines].join('\n')
 }
 
@@ -20,7 +20,8 @@ function formatPeer(peer: PeerResults, workload: string, kind: Kind, ours: Retur
   const found = workloadOf(peer, workload)
   if (found === undefined || found.unable !== undefined) return `not run: ${found?.unable ?? ''}`
   if (kind !== 'rate') {
-    const figures = COLUMNS[kind].map(({ name, title, digits }) => {
+    const figures = COLUMNS[kind].map(({ name, title, digits, load }) => {
+      if (cannotSustain(found.rounds, load)) return `${title} ${CANNOT_SUSTAIN}`
       const value = compare(found.rounds, ours, (measurement) => measurement.figures?.[name] ?? null)?.median
       return value === undefined ? undefined : `${title} ${value.toFixed(digits)}`
     })

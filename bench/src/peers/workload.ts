@@ -11,8 +11,8 @@ export type Durability = 'none' | 'each' | 'second'
  * What happens after the warm-up. Except for `steady`, all records are then read back and verified.
  *
  * - `rate`: write as fast as possible.
- * - `tail`: a reader tails the producer, first at the maximum rate, then at each fraction of it in `loads`.
- * - `steady`: a long `tail` with retention at `retainBytes`. The reader only counts the records.
+ * - `tail`: a reader tails the producer, at each rate in `loads`.
+ * - `steady`: a long `tail` at a fraction of the peer's maximum rate, with retention at `retainBytes`. The reader only counts the records.
  * - `loop`: write `recordsPerSecond` from one event loop, and measure its delay.
  * - `kill`: write `bytes`, then kill and restart all of the peer's processes.
  * - `readers`: write `bytes`, then read them all with several concurrent readers.
@@ -29,13 +29,13 @@ export interface Workload {
   depth: number
   /** Size in bytes, uniformly distributed over this inclusive range. */
   payload: { least: number; most: number }
-  /** For `tail` and `steady`: fractions of the peer's maximum sustained rate. */
+  /** For `tail`: records per second, highest first. For `steady`: a fraction of the peer's maximum sustained rate. */
   loads?: readonly number[]
   /** For `steady`. */
   retainBytes?: number
   /** For `loop`. */
   recordsPerSecond?: number
-  /** For `kill` and `readers`: total bytes to write, unless `seconds` elapse first. */
+  /** Total bytes to write, unless `seconds` elapse first. */
   bytes?: number
   /** For `readers`. */
   readers?: number
@@ -54,6 +54,9 @@ const DEPTH = 1000
 /** The minimum depth. It is above 1 because a depth of 1 means waiting for each record, which is a different workload. */
 const DEPTH_LEAST = 4
 
+/** More than a producer writes in a run if it waits for each sync. The limit saves warming memory that the run cannot use. */
+const AWAITED_BYTES = 256 * 2 ** 20
+
 const seed = (name: string, title: string, producers: number, durability: Durability, depth = DEPTH): Workload => ({
   name,
   title,
@@ -69,7 +72,10 @@ export const SEED_WORKLOADS: readonly Workload[] = [
   seed('none-1', 'no fsync, 1 producer', 1, 'none'),
   seed('each-10', 'fsync before each ack, 10 producers', 10, 'each'),
   seed('each-1', 'fsync before each ack, 1 producer', 1, 'each'),
-  seed('each-1-wait', 'fsync before each ack, 1 producer that waits for each ack', 1, 'each', 1),
+  {
+    ...seed('each-1-wait', 'fsync before each ack, 1 producer that waits for each ack', 1, 'each', 1),
+    bytes: AWAITED_BYTES,
+  },
   seed('second-10', 'fsync each second, 10 producers', 10, 'second'),
   seed('second-1', 'fsync each second, 1 producer', 1, 'second'),
 ]
@@ -136,7 +142,10 @@ export const READER_WORKLOADS: readonly Workload[] = READER_COUNTS.map((readers)
   roundsMax: ROUNDS_FEW,
 }))
 
-export const TAIL_LOADS = [0.1, 0.7]
+/** The rate of the primary latency figure. On two slow cores, it is far below the maximum of every server that is tuned for throughput. */
+export const TAIL_LOAD = 10_000
+/** Records per second, the same for all peers. */
+export const TAIL_LOADS = [50_000, TAIL_LOAD]
 
 export const TAIL_WORKLOADS: readonly Workload[] = [
   {

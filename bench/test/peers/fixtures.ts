@@ -1,6 +1,6 @@
 import { RESULTS_VERSION, type Results } from '../../dist/peers/results.js'
 import type { Measurement } from '../../dist/peers/run/measure.js'
-import { SEED_WORKLOADS } from '../../dist/peers/workload.js'
+import { SEED_WORKLOADS, WORKLOADS } from '../../dist/peers/workload.js'
 
 export function measurement(recordsPerSecond: number, parts: Partial<Measurement> = {}): Measurement {
   return {
@@ -18,6 +18,24 @@ export function measurement(recordsPerSecond: number, parts: Partial<Measurement
     ...parts,
   }
 }
+
+/** Results of one workload, from each peer's rounds. A peer's title is its name. */
+export function resultsOf(workload: string, rounds: Record<string, Measurement[]>): Results {
+  const results = someResults()
+  results.settings.workloads = WORKLOADS.filter(({ name }) => name === workload)
+  results.peers = Object.entries(rounds).map(([name, measured]) => ({
+    name,
+    title: name,
+    about: '',
+    version: '1',
+    workloads: [{ workload, settings: '', rounds: measured }],
+  }))
+  return results
+}
+
+/** Three rounds at the same rate. */
+export const steadily = (recordsPerSecond: number, parts: Partial<Measurement> = {}): Measurement[] =>
+  [0, 1, 2].map(() => measurement(recordsPerSecond, parts))
 
 /** Results for the log and four peers: one slower, one faster, one unable to run, and one not installed. */
 export function someResults(): Results {

@@ -1,17 +1,19 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Producer, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import type { Producer, WalrusHandle } from '@walrus-log/actors'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { syncEachSecond } from '../../dist/peers/node-driver/each-second.js'
 import { engine as sonicBoom } from '../../dist/peers/node-driver/engines/sonic-boom.js'
-import { engine as walrus } from '../../dist/peers/node-driver/engines/walrus.js'
+import { loadWalrus, engine as walrus } from '../../dist/peers/node-driver/engines/walrus.js'
 import { Expectation, Source } from '../../dist/peers/node-driver/source.js'
 import { encodePayloads, makePayloads } from '../../dist/peers/payloads.js'
 import { nodeDriver } from '../../dist/peers/peer/node-driver.js'
+import { THIS_BUILD } from '../../dist/peers/peer/walrus-node.js'
 import type { Assignment } from '../../dist/peers/protocol.js'
 import { Driver } from '../../dist/peers/run/driver.js'
+import { payloadBytesMax } from '../../dist/peers/run/measure.js'
 
 const VALUES = makePayloads(1, { least: 20, most: 40 })
 
@@ -43,7 +45,7 @@ const assignmentOf = (parts: Partial<Assignment>): Assignment => ({
   payloads: join(home, 'payloads'),
   sampleMs: 100,
   address: '',
-  packages: '',
+  packages: THIS_BUILD,
   ...parts,
 })
 
@@ -82,6 +84,35 @@ describe('the Node driver', () => {
     },
   )
 
+  it.each(['walrus', 'walrus-inline'])(
+    'stores every record of a producer that waits for each ack: %s',
+    async (engine) => {
+      const { written, replayed } = await run(engine, { durability: 'each', depth: 1, recordsMax: 20 })
+      expect(written.records).toEqual([20])
+      expect(replayed.records).toBe(20)
+    },
+  )
+
+  it.each(['walrus', 'walrus-inline', 'write-stream'])(
+    'has a latency for each record after the paced warm-up: %s',
+    async (engine) => {
+      // After a first record, the warm-up and each load get a third of `recordsMax`.
+      const { written } = await run(engine, { kind: 'tail', loads: [50_000, 10_000], recordsMax: 301 })
+      const counts = written.tails!.map(({ load, buckets }) => [load, buckets.reduce((sum, records) => sum + records)])
+      expect(counts).toEqual([
+        [50_000, 100],
+        [10_000, 100],
+      ])
+    },
+  )
+
+  it.each(['walrus', 'walrus-inline', 'write-stream'])('deletes what the warm-up wrote: %s', async (engine) => {
+    await run(engine, {})
+    const names = readdirSync(join(home, 'driver'), { recursive: true, encoding: 'utf8' })
+    expect(names.some((name) => name.includes('topic-0'))).toBe(true)
+    expect(names.filter((name) => name.includes('warm'))).toEqual([])
+  })
+
   it('writes to many topics round-robin, and sends one record to each before timing starts', async () => {
     const { written, replayed } = await run('walrus', { topicsEach: 7 })
     expect(written).toMatchObject({ records: [507], earlier: 7 })
@@ -89,9 +120,22 @@ describe('the Node driver', () => {
   })
 })
 
+describe('the memory that is warmed for a run', () => {
+  const bytesOf = (parts: Partial<Assignment>) =>
+    payloadBytesMax({ payload: { least: 50, most: 150 } }, assignmentOf(parts))
+
+  it("covers all producers' limits", () => {
+    expect(bytesOf({ topics: ['a', 'b'], recordsMax: 1000 })).toBe(200_000)
+  })
+
+  it('covers only what a paced run sends, including its warm-up', () => {
+    expect(bytesOf({ kind: 'tail', loads: [50, 10], seconds: 2, warmUpSeconds: 1 })).toBe(17_000)
+  })
+})
+
 /** Returns a function that reports the most records that this thread's producers have had in flight at once. */
 async function watchProducers(shared: WalrusHandle): Promise<() => number> {
-  const other = await (await Walrus.attach(shared)).topic<Uint8Array>('other')
+  const other = await (await (await loadWalrus(assignmentOf({}))).attach(shared)).topic<Uint8Array>('other')
   const producers = Object.getPrototypeOf(other.producer()) as Producer<Uint8Array>
   const { appendBatch } = producers
   let inFlight = 0

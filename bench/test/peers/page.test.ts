@@ -10,7 +10,7 @@ import {
   TAIL_WORKLOADS,
   TOPIC_WORKLOADS,
 } from '../../dist/peers/workload.js'
-import { measurement, someResults } from './fixtures.js'
+import { measurement, resultsOf, someResults, steadily } from './fixtures.js'
 
 const page = (results = someResults()) => pageOf(results, chartsOf(results, 'light'), 'plots')
 const tables = (results = someResults()) => tablesOf(results, chartsOf(results, 'light'))
@@ -71,7 +71,7 @@ describe('the benchmark page', () => {
   })
 
   it('shows whether each aim is reached', () => {
-    expect(page()).toContain('| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..4.00) |  | **no** |')
+    expect(page()).toContain('| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..4.00) | **no** |')
   })
 
   it('marks an aim that even bare writes do not reach', () => {
@@ -100,11 +100,12 @@ describe('the benchmark page', () => {
     results.settings.workloads[0] = { ...results.settings.workloads[0], name: 'none-1' }
     for (const { workloads } of results.peers) for (const found of workloads) found.workload = 'none-1'
     results.peers[1].name = 'classic-level'
+    results.peers[2] = { ...results.peers[2], name: 'better-sqlite3', title: 'SQLite' }
     const rows = page(results)
       .split('\n')
-      .filter((line) => line.includes('every npm package'))
+      .filter((line) => line.includes('every npm database'))
     expect(rows).toHaveLength(1)
-    expect(rows[0]).toContain('every npm package (sonic-boom)')
+    expect(rows[0]).toContain('every npm database (SQLite)')
   })
 
   it('links a light and a dark version of each plot', () => {
@@ -130,14 +131,14 @@ describe('the section for a latency workload', () => {
       for (const found of workloads) {
         found.workload = workload.name
         const p99 = { 'walrus-node': 2, kafka: 6 }[name] ?? 1
-        const figures = { 'p99 at 0.7': p99, 'p50 at 0.7': p99 / 2, 'records/s at 0.7': 70_000 }
+        const figures = { 'p99 at 10000': p99, 'p50 at 10000': p99 / 2, 'records/s at 10000': 10_000 }
         found.rounds = found.rounds.map((round) => round && { ...round, figures })
       }
     return results
   }
 
   it("has a table that compares each peer's primary figure with ours", () => {
-    expect(tables(tail())).toContain('| Kafka | 6.00 | 6.00..6.00 | 3.00 | 3.00 |  | 70,000 |')
+    expect(tables(tail())).toContain('| Kafka | 6.00 | 6.00..6.00 | 3.00 | 3.00 |  | 10,000 |')
   })
 
   it('marks a peer as better only if its latency is lower than ours', () => {
@@ -146,12 +147,44 @@ describe('the section for a latency workload', () => {
   })
 
   it("checks the aim against the ratio of the peer's latency to ours", () => {
-    expect(page(tail())).toContain("| Kafka's p99 at 70 % load (Kafka) | 2 | 3.00 (3.00..3.00) |  | yes |")
+    expect(page(tail())).toContain("| Kafka's p99 at 10,000 records/s / ours (Kafka) | 2 | 3.00 (3.00..3.00) | yes |")
+  })
+
+  it('shows a peer that fell behind without a latency', () => {
+    const results = tail()
+    results.peers[1].workloads[0].rounds = steadily(1, { figures: { 'records/s at 10000': 5000 } })
+    expect(tables(results)).toContain('| Kafka | cannot sustain |  |  | cannot sustain | cannot sustain | 5,000 |')
+    expect(page(results)).not.toContain("Kafka's p99")
   })
 
   it('has a percentile plot for each measured load', () => {
-    expect(chartsOf(tail(), 'light').map(({ name }) => name)).toEqual(['figure-tail-70'])
-    expect(page(tail())).toContain('src="plots/figure-tail-70-light.svg"')
+    expect(chartsOf(tail(), 'light').map(({ name }) => name)).toEqual(['figure-tail-10000'])
+    expect(page(tail())).toContain('src="plots/figure-tail-10000-light.svg"')
+  })
+})
+
+describe('the section for an earlier release', () => {
+  const rounds = {
+    'walrus-node': steadily(100),
+    'walrus-node-earlier': steadily(200),
+    'walrus-node-inline': steadily(600),
+    'walrus-node-earlier-inline': steadily(400),
+    rocksdb: steadily(50),
+  }
+  const text = page(resultsOf('each-1-wait', rounds))
+
+  it('has the ratio of this build to the release, and its own headline figures', () => {
+    expect(text).toContain('awaiting each sync | 100 | 200 | 0.50× (0.50..0.50) |')
+    expect(text).toContain("`writers: 'inline'` | 600 | 400 | 1.50× (1.50..1.50) |")
+    expect(text).toContain('awaiting each sync | 200 (200..200) | – | – | 4.00× (4.00..4.00) |')
+  })
+
+  it('treats neither the release nor inline writers as a rival', () => {
+    expect(text).not.toContain('is faster here')
+  })
+
+  it('is absent if no release was measured', () => {
+    expect(page()).not.toContain('## Compared with')
   })
 })
 

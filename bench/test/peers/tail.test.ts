@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { figuresOf } from '../../dist/peers/figures.js'
+import { cannotSustain, figuresOf } from '../../dist/peers/figures.js'
 import { BUCKETS, bucketOf, percentileMs } from '../../dist/peers/latencies.js'
 import { TailMemory } from '../../dist/peers/node-driver/tail-memory.js'
 import { Schedule } from '../../dist/peers/schedule.js'
@@ -67,11 +67,26 @@ describe('the tail workload', () => {
     expect(figures).toEqual({ mebibytesBefore: 1.5, mebibytesAfter: 19.5, descriptorsBefore: 7, descriptorsAfter: 7 })
   })
 
-  it('reports figures by load and percentile', () => {
-    const tails = [{ load: 0.7, recordsPerSecond: 700, buckets: bucketsOf([1, 1, 1, 100]) }]
-    const figures = figuresOf({ event: 'written', records: [4], bytes: 4, seconds: 1, samples: [], tails })
-    expect(figures?.['records/s at 0.7']).toBe(700)
-    expect(figures?.['p50 at 0.7']).toBeCloseTo(1, 1)
-    expect(figures?.['p99 at 0.7']).toBeCloseTo(100, -1)
+  const figuresAt = (load: number, recordsPerSecond: number) => {
+    const tails = [{ load, recordsPerSecond, buckets: bucketsOf([1, 1, 1, 100]) }]
+    return figuresOf({ event: 'written', records: [4], bytes: 4, seconds: 1, samples: [], tails })!
+  }
+
+  it.each([10_000, 0.5])('reports figures by load and percentile: %s', (load) => {
+    const figures = figuresAt(load, 9900)
+    expect(figures[`records/s at ${load}`]).toBe(9900)
+    expect(figures[`p50 at ${load}`]).toBeCloseTo(1, 1)
+    expect(figures[`p99 at ${load}`]).toBeCloseTo(100, -1)
+  })
+
+  it('reports no latency for a run that fell behind its rate', () => {
+    expect(figuresAt(10_000, 8900)).toEqual({ 'records/s at 10000': 8900 })
+  })
+
+  it('finds that a peer cannot sustain a rate only if it fell behind in at least half of its rounds', () => {
+    const roundsAt = (...rates: number[]) => rates.map((rate) => ({ figures: figuresAt(10_000, rate) }))
+    expect(cannotSustain(roundsAt(10_000, 5000, 10_000), 10_000)).toBe(false)
+    expect(cannotSustain([...roundsAt(10_000, 5000), null], 10_000)).toBe(true)
+    expect(cannotSustain([], 10_000)).toBe(false)
   })
 })

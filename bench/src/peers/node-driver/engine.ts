@@ -35,5 +35,7 @@ export interface Store {
   settled(): Promise<void>
   /** Passes every record to `expectation`, in order. */
   replay(expectation: Expectation): Promise<void>
+  /** Deletes the topic, for a store whose files are not under its place's directory. Called before `close`, after the warm-up. */
+  discard?(): Promise<void>
   close(): Promise<void>
 }

@@ -7,6 +7,7 @@ import type { Conversation } from './conversation.js'
 import type { Store } from './engine.js'
 import { ENGINES } from './engines.js'
 import { Expectation, Source } from './source.js'
+import { warmUp } from './warm-up.js'
 
 const IDLE_SECONDS = 1
 const NS_PER_MS = 1e6
@@ -21,9 +22,11 @@ export async function watchLoop(conversation: Conversation): Promise<void> {
   const values = decodePayloads(readFileSync(payloads))
   const newSource = (): Source => new Source(values, 0, recordsMax, { words: new Int32Array(2), stopAt: 0, countAt: 1 })
 
-  const warm = await engine.open({ assignment, shared: prepared?.shared, topic: 'warm-0' })
-  await sendPaced(warm, newSource(), recordsPerSecond, warmUpSeconds)
-  await warm.close()
+  await warmUp(engine, { assignment, shared: prepared?.shared }, { producer: 0, values }, async (warm) => {
+    const source = newSource()
+    await sendPaced(warm, source, recordsPerSecond, warmUpSeconds)
+    return source
+  })
   const store = await engine.open({ assignment, shared: prepared?.shared, topic })
   conversation.send({ event: 'ready' })
 

@@ -9,16 +9,16 @@ import type { TailMemory } from './tail-memory.js'
 const POLL_MS = 1
 
 /**
- * Measures the maximum rate that the producer and reader sustain, then runs one phase per load. A phase starts once the reader has caught
- * up. It ends after `seconds`, or when it has sent its share of `recordsMax`.
+ * Runs one phase per load. Before them, `tail` warms up at its first load, and `steady` measures the maximum rate that the producer and
+ * reader sustain. A phase sends for its time, or until it has sent its share of `recordsMax`, and ends once the reader has caught up.
  */
 export async function produceTails(
   store: Store,
   source: Source,
   memory: TailMemory,
-  { loads, seconds, mostSeconds, depth, recordsMax }: Assignment,
+  { kind, loads, seconds, mostSeconds, warmUpSeconds, depth, recordsMax }: Assignment,
 ): Promise<Tail[]> {
-  const recordsPerPhase = Math.floor(recordsMax / (loads.length + 1))
+  const recordsPerPhase = Math.floor((recordsMax - 1) / (loads.length + 1))
 
   async function received(): Promise<void> {
     await store.settled()
@@ -29,11 +29,8 @@ export async function produceTails(
   }
 
   async function recordsPerSecondMax(): Promise<number> {
-    // The first record proves that the reader has opened the topic.
-    await store.send(source.takeMany(1))
-    await received()
     const startMs = nowMs()
-    while (source.count < recordsPerPhase && nowMs() < startMs + mostSeconds * 1000) {
+    while (nowMs() < startMs + mostSeconds * 1000) {
       await store.send(source.takeMany(depth))
       await nextTurn()
     }
@@ -41,7 +38,7 @@ export async function produceTails(
     return source.count / ((nowMs() - startMs) / 1000)
   }
 
-  async function produceAt(load: number, recordsPerSecond: number): Promise<Tail> {
+  async function produceAt(load: number, recordsPerSecond: number, phaseSeconds: number): Promise<Tail> {
     const schedule = new Schedule(recordsPerSecond)
     const first = source.count
     const startMs = nowMs()
@@ -49,21 +46,26 @@ export async function produceTails(
     for (;;) {
       const sent = source.count - first
       const ms = nowMs() - startMs
-      if (ms >= seconds * 1000 || sent >= recordsPerPhase) break
-      const due = schedule.dueAt(ms) - sent
+      if (ms >= phaseSeconds * 1000 || sent >= recordsPerPhase) break
+      const due = Math.min(schedule.dueAt(ms), recordsPerPhase) - sent
       if (due > 0) {
         await store.send(source.takeMany(Math.min(due, depth)))
         // Some engines send their buffered records only at the end of the event-loop turn.
         await nextTurn()
       } else sleepUntil(startMs + schedule.msOf(sent))
     }
-    const sentSeconds = (nowMs() - startMs) / 1000
     await received()
-    return { load, recordsPerSecond: (source.count - first) / sentSeconds, buckets: memory.buckets }
+    const receivedSeconds = (nowMs() - startMs) / 1000
+    return { load, recordsPerSecond: (source.count - first) / receivedSeconds, buckets: memory.buckets }
   }
 
-  const most = await recordsPerSecondMax()
+  // The first record proves that the reader has opened the topic.
+  await store.send(source.takeMany(1))
+  await received()
+  let unit = 1
+  if (kind === 'steady') unit = await recordsPerSecondMax()
+  else await produceAt(loads[0], loads[0], warmUpSeconds)
   const tails: Tail[] = []
-  for (const load of loads) tails.push(await produceAt(load, most * load))
+  for (const load of loads) tails.push(await produceAt(load, unit * load, seconds))
   return tails
 }

@@ -6,9 +6,10 @@ import type { Assignment, Tail } from '../protocol.js'
 import { nowMs } from './clock.js'
 import { ENGINES } from './engines.js'
 import { produceTails } from './paced.js'
-import { COUNTS_AT, GO_AT, STOP_AT, WARM_STOP_AT } from './shared-words.js'
+import { COUNTS_AT, GO_AT, STOP_AT, WARM_GO_AT, WARM_STOP_AT } from './shared-words.js'
 import { Expectation, Source } from './source.js'
 import { TailMemory } from './tail-memory.js'
+import { warmUp } from './warm-up.js'
 
 export interface ProducerData {
   engineName: string
@@ -23,6 +24,7 @@ export interface ProducerData {
 
 export type ProducerOrder = 'replay' | 'close'
 export type ProducerAnswer =
+  | { name: 'running' }
   | { name: 'ready'; shared: unknown }
   | { name: 'written'; records: number; bytes: number; startMs: number; endMs: number; tails: Tail[] }
   | { name: 'replayed'; ms: number }
@@ -41,11 +43,14 @@ const earlier = topicsEach === 1 ? 0 : topicsEach
 const sourceOf = (recordsMax: number, stopAt: number, before = 0): Source =>
   new Source(values, index, recordsMax, { words, stopAt, countAt: COUNTS_AT + index }, before)
 
-if (!isReopening) {
-  const warm = await engine.open({ assignment: { ...assignment, topicsEach: 1 }, shared, topic: `warm-${index}` })
-  await warm.produce(sourceOf(assignment.recordsMax, WARM_STOP_AT))
-  await warm.close()
-}
+if (!isReopening)
+  await warmUp(engine, { assignment, shared }, { producer: index, values }, async (warm) => {
+    answer({ name: 'running' })
+    Atomics.wait(words, WARM_GO_AT, 0)
+    const source = sourceOf(assignment.recordsMax, WARM_STOP_AT)
+    await warm.produce(source)
+    return source
+  })
 const store = await engine.open({ assignment, shared, topic })
 if (!isReopening && earlier > 0) await store.produce(sourceOf(earlier, STOP_AT))
 words[COUNTS_AT + index] = 0

@@ -4,7 +4,7 @@ import type { Conversation } from './conversation.js'
 import { ENGINES } from './engines.js'
 import type { FollowerData } from './follower.worker.js'
 import type { ProducerAnswer, ProducerData, ProducerOrder } from './producer.worker.js'
-import { COUNTS_AT, GO_AT, STOP_AT, WARM_STOP_AT } from './shared-words.js'
+import { COUNTS_AT, GO_AT, STOP_AT, WARM_GO_AT, WARM_STOP_AT } from './shared-words.js'
 import { TailMemory } from './tail-memory.js'
 import { WorkerLine } from './worker-line.js'
 
@@ -32,7 +32,7 @@ export async function runProducers(conversation: Conversation): Promise<void> {
     return new WorkerLine(new Worker(new URL('./producer.worker.js', import.meta.url), { name: topic, workerData }))
   }
   const producers = assignment.topics.map((topic, index) => start(assignment, topic, index))
-  setTimeout(() => Atomics.store(words, WARM_STOP_AT, 1), assignment.warmUpSeconds * 1000)
+  if (assignment.written.length === 0) await startWarmUp(producers, words, assignment.warmUpSeconds)
   const [{ shared }] = await Promise.all(producers.map((producer) => producer.answer('ready')))
   let follower: Worker | undefined
   if (tail !== undefined) {
@@ -61,6 +61,14 @@ export async function runProducers(conversation: Conversation): Promise<void> {
   await conversation.ordered('end')
   await Promise.all([...producers, ...readers].map((line) => line.tell('close', 'closed')))
   await prepared?.close()
+}
+
+/** The warm-up's time starts once all threads have opened their stores, because starting ten threads can take most of a second. */
+async function startWarmUp(producers: readonly ProducerLine[], words: Int32Array, seconds: number): Promise<void> {
+  await Promise.all(producers.map((producer) => producer.answer('running')))
+  Atomics.store(words, WARM_GO_AT, 1)
+  Atomics.notify(words, WARM_GO_AT)
+  setTimeout(() => Atomics.store(words, WARM_STOP_AT, 1), seconds * 1000)
 }
 
 async function replayInTurn(producers: readonly ProducerLine[], records: number): Promise<Replayed> {

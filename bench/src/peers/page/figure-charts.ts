@@ -2,6 +2,7 @@
 import { COLUMNS, type Figures, PERCENTILES, tailName } from '../figures.js'
 import type { PeerResults, Results } from '../results.js'
 import { compare, ratesOf, workloadOf } from '../statistics.js'
+import { formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
 import { BAR_STEP, type Chart, colourByPeer, frame, linesByPeer, type Theme } from './chart.js'
 
@@ -61,9 +62,10 @@ function percentileChart(results: Results, workload: Workload, load: number, the
     }),
   )
   if (values.length === 0) return undefined
-  const title = `${workload.title}, at ${load * 100} % of the most`
+  const isFraction = workload.kind === 'steady'
+  const title = `${workload.title}, at ${isFraction ? `${load * 100} % of the most` : `${formatWhole(load)} records/s`}`
   return {
-    name: `figure-${workload.name}-${load * 100}`,
+    name: `figure-${workload.name}-${isFraction ? load * 100 : load}`,
     title,
     alternative: `Latency by percentile, ${title}`,
     specification: linesByPeer(theme, title, values, {

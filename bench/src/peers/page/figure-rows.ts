@@ -1,9 +1,10 @@
 /** The kinds of workload that measure something other than a rate. */
-import { COLUMNS, type FigureColumn } from '../figures.js'
+import { CANNOT_SUSTAIN, COLUMNS, cannotSustain, type FigureColumn } from '../figures.js'
 import type { PeerResults, Results } from '../results.js'
 import { type Comparison, compare, roundsOf, workloadOf } from '../statistics.js'
 import { formatRatio, formatWhole } from '../table.js'
 import type { Kind } from '../workload.js'
+import { rivalsOf } from './goals.js'
 import { table } from './markdown.js'
 import { REASONS } from './reasons.js'
 
@@ -24,13 +25,15 @@ export function figureRows(results: Results, workload: string, kind: FigureKind)
   const [first, ...others] = COLUMNS[kind]
   const rows = results.peers.flatMap((peer) => {
     const main = compareFigure(results, peer, workload, first.name)
-    if (main === undefined) return []
-    const shown = ({ name, digits }: FigureColumn): string => {
+    const rounds = roundsOf(results, peer.name, workload)
+    if (main === undefined && !cannotSustain(rounds, first.load)) return []
+    const shown = ({ name, digits, load }: FigureColumn): string => {
+      if (cannotSustain(rounds, load)) return CANNOT_SUSTAIN
       const value = compareFigure(results, peer, workload, name)?.median
       return value === undefined ? '' : format(value, digits)
     }
-    const spread = `${format(main.least, first.digits)}..${format(main.most, first.digits)}`
-    const ratio = main.ratio === null ? '' : formatRatio(main.ratio)
+    const spread = main === undefined ? '' : `${format(main.least, first.digits)}..${format(main.most, first.digits)}`
+    const ratio = main?.ratio == null ? '' : formatRatio(main.ratio)
     return [[peer.title, shown(first), spread, ratio, ...others.map(shown)]]
   })
   return table(['peer', first.title, 'range', 'ratio to ours', ...others.map(({ title }) => title)], rows)
@@ -39,7 +42,7 @@ export function figureRows(results: Results, workload: string, kind: FigureKind)
 /** A paragraph for each peer that beats us on the primary figure. */
 export function figureWinners(results: Results, workload: string, kind: FigureKind): string[] {
   const [{ name, title, isMoreBetter = false }] = COLUMNS[kind]
-  return results.peers.slice(1).flatMap((peer) => {
+  return rivalsOf(results).flatMap((peer) => {
     const ratio = compareFigure(results, peer, workload, name)?.ratio ?? null
     if (ratio === null || (isMoreBetter ? ratio <= 1 : ratio >= 1)) return []
     const reason = REASONS[workload]?.[peer.name] ?? 'The reason is not known yet.'

@@ -1,26 +1,37 @@
 /** A target for the ratio of our rate to a peer's rate in the same round. */
 import { tailName } from '../figures.js'
 import { BARE_WRITES } from '../peer/bare-writes.js'
+import { CURRENT, isOurs } from '../peer/walrus-node.js'
 import type { PeerResults, Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
 import { type Comparison, compare, roundsOf } from '../statistics.js'
+import { formatWhole } from '../table.js'
+import { TAIL_LOAD, TAIL_LOADS } from '../workload.js'
 
-export interface Goal {
+export interface Metric {
   workload: string
+  /** For memory and latency, lower is better, so the ratio is inverted. */
+  of: 'recordsPerSecond' | 'replayPerSecond' | 'memory' | 'latency'
+  /** For latency: the rate at which the p99 is measured. */
+  load?: number
+  /** Whether our side is the log with inline writers. */
+  isInline?: boolean
+}
+
+export interface Goal extends Metric {
   what: string
   /** The goal must be met against each of these peers that was measured. */
   against: readonly string[]
   atLeast: number
-  /** The metric to compare. For memory and latency, lower is better, so the ratio is inverted. */
-  of: 'recordsPerSecond' | 'replayPerSecond' | 'memory' | 'latency'
 }
 
-const NODE_PACKAGES = ['sonic-boom', 'write-stream', 'better-sqlite3', 'lmdb', 'classic-level', 'hypercore']
-const NATIVE = ['walrus-rust-append', 'walrus-rust-append-mmap', 'walrus-rust-batch', 'walrus-rust-batch-mmap']
-const SERVERS = ['kafka', 'kafka-tuned', 'rocksdb', 'rocksdb-log', 'redis', 'nats']
+export const PLAIN_FILES = ['sonic-boom', 'write-stream']
+const NODE_DATABASES = ['better-sqlite3', 'lmdb', 'classic-level', 'hypercore']
 const WALRUS_APPEND = ['walrus-rust-append', 'walrus-rust-append-mmap']
 const WALRUS_BATCH = ['walrus-rust-batch', 'walrus-rust-batch-mmap']
-const ALL = [...NATIVE, ...SERVERS, ...NODE_PACKAGES]
+export const WALRUS_RUST = [...WALRUS_APPEND, ...WALRUS_BATCH]
+const SERVERS = ['kafka', 'kafka-tuned', 'rocksdb', 'rocksdb-log', 'redis', 'nats']
+const STORES = [...WALRUS_RUST, ...SERVERS, ...NODE_DATABASES]
 
 const rate = (workload: string, what: string, against: readonly string[], atLeast: number): Goal => ({
   workload,
@@ -30,27 +41,43 @@ const rate = (workload: string, what: string, against: readonly string[], atLeas
   of: 'recordsPerSecond',
 })
 
+const latency = (load: number, whose: string, against: readonly string[], atLeast: number): Goal => ({
+  workload: 'tail',
+  what: `${whose} p99 at ${formatWhole(load)} records/s / ours`,
+  against,
+  atLeast,
+  of: 'latency',
+  load,
+})
+
+/** No aim for a rate exceeds what bare writes reach on a machine with two cores and a virtual disk. */
 export const GOALS: readonly Goal[] = [
   rate('none-10', "Walrus' append", WALRUS_APPEND, 2),
   rate('none-10', "Walrus' batch append", WALRUS_BATCH, 1.2),
   rate('none-10', 'Kafka as in the original benchmark', ['kafka'], 3),
   rate('none-10', 'Kafka, tuned', ['kafka-tuned'], 3),
   rate('none-10', 'RocksDB as in the original benchmark', ['rocksdb'], 10),
-  rate('none-10', 'RocksDB in batches', ['rocksdb-log'], 10),
-  rate('none-1', 'Walrus', [...WALRUS_APPEND, ...WALRUS_BATCH], 1.5),
-  rate('none-1', 'every npm package', NODE_PACKAGES, 10),
+  rate('none-10', 'RocksDB in batches', ['rocksdb-log'], 2.5),
+  rate('none-10', 'plain files', PLAIN_FILES, 1),
+  rate('none-1', 'Walrus', WALRUS_RUST, 1.5),
+  rate('none-1', 'every npm database', NODE_DATABASES, 1.5),
   rate('each-10', "Walrus' append", WALRUS_APPEND, 50),
-  rate('each-10', "Walrus' batch append", WALRUS_BATCH, 50),
+  rate('each-10', "Walrus' batch append", WALRUS_BATCH, 2),
   rate('each-10', 'Kafka as in the original benchmark', ['kafka'], 20),
-  rate('each-10', 'Kafka, tuned', ['kafka-tuned'], 20),
+  rate('each-10', 'Kafka, tuned', ['kafka-tuned'], 2.5),
   rate('each-10', 'RocksDB as in the original benchmark', ['rocksdb'], 20),
-  rate('each-10', 'RocksDB in batches', ['rocksdb-log'], 20),
-  rate('each-10', 'Redis', ['redis'], 20),
+  rate('each-10', 'RocksDB in batches', ['rocksdb-log'], 2.5),
+  rate('each-10', 'Redis', ['redis'], 5),
   rate('each-10', 'JetStream', ['nats'], 20),
-  rate('each-1-wait', 'the best peer', ALL, 0.9),
-  { workload: 'none-10', what: 'replay, the best peer', against: ALL, atLeast: 1, of: 'replayPerSecond' },
-  { workload: 'tail', what: "Kafka's p99 at 70 % load", against: ['kafka', 'kafka-tuned'], atLeast: 2, of: 'latency' },
-  { workload: 'tail', what: "JetStream's p99 at 70 % load", against: ['nats'], atLeast: 2, of: 'latency' },
+  rate('each-10', 'plain files', PLAIN_FILES, 0.95),
+  rate('each-1-wait', 'plain files', PLAIN_FILES, 0.65),
+  { ...rate('each-1-wait', 'plain files, with our writers inline', PLAIN_FILES, 0.8), isInline: true },
+  { ...rate('each-1-wait', 'the best log or database, with our writers inline', STORES, 0.9), isInline: true },
+  { workload: 'none-10', what: 'replay, the best log or database', against: STORES, atLeast: 1, of: 'replayPerSecond' },
+  { workload: 'none-10', what: 'replay, plain files', against: PLAIN_FILES, atLeast: 1.2, of: 'replayPerSecond' },
+  latency(TAIL_LOAD, "Kafka's", ['kafka', 'kafka-tuned'], 2),
+  latency(TAIL_LOAD, "JetStream's", ['nats'], 2),
+  ...TAIL_LOADS.map((load) => latency(load, "plain files'", PLAIN_FILES, 0.5)),
   {
     workload: 'none-10',
     what: "Kafka's memory / ours",
@@ -73,23 +100,27 @@ export interface Verdict {
   most: number | null
 }
 
-/** The peers that the log is compared with. Bare writes are excluded. */
-export const rivalsOf = ({ peers }: Results): PeerResults[] => peers.slice(1).filter(({ name }) => name !== BARE_WRITES)
+/** The peers that the log is compared with. Bare writes, and the log's own variants and releases, are excluded. */
+export const rivalsOf = ({ peers }: Results): PeerResults[] =>
+  peers.filter(({ name }) => !isOurs(name) && name !== BARE_WRITES)
+
+/** Compares two peers so that a ratio above 1 means that `ours` is better. */
+export function timesBetter(results: Results, metric: Metric, ours: string, theirs: string): Comparison | undefined {
+  const [own, other] = [ours, theirs].map((peer) => roundsOf(results, peer, metric.workload))
+  const of = numberOf(metric)
+  // The second side of `compare` is used round by round, even if too few of its rounds have the metric.
+  if (compare(own, [], of) === undefined || compare(other, [], of) === undefined) return undefined
+  return metric.of === 'memory' || metric.of === 'latency' ? compare(other, own, of) : compare(own, other, of)
+}
 
 /** One verdict per goal and measured peer. */
-export function verdictsOf(results: Results, goals: readonly Goal[] = GOALS): Verdict[] {
-  const ours = results.peers[0].name
-  return goals.flatMap((goal) => {
-    const own = roundsOf(results, ours, goal.workload)
-    return goal.against.flatMap((peer) => {
-      const theirs = roundsOf(results, peer, goal.workload)
-      const comparison =
-        goal.of === 'memory' || goal.of === 'latency'
-          ? compare(theirs, own, numberOf(goal.of))
-          : compare(own, theirs, numberOf(goal.of))
-      return comparison === undefined ? [] : verdictOf(goal, peer, comparison, mostOf(results, goal, theirs))
-    })
-  })
+export function verdictsOf(results: Results): Verdict[] {
+  return GOALS.flatMap((goal) =>
+    goal.against.flatMap((peer) => {
+      const comparison = timesBetter(results, goal, goal.isInline ? CURRENT.inline : CURRENT.default, peer)
+      return comparison === undefined ? [] : verdictOf(goal, peer, comparison, mostOf(results, goal, peer))
+    }),
+  )
 }
 
 /** For each goal, the verdict against the strongest peer. */
@@ -103,9 +134,9 @@ export function hardestOf(verdicts: readonly Verdict[]): Verdict[] {
 }
 
 /** The rate of bare writes divided by the peer's rate. */
-function mostOf(results: Results, { workload, of }: Goal, theirs: readonly (Measurement | null)[]): number | null {
-  if (of !== 'recordsPerSecond') return null
-  return compare(roundsOf(results, BARE_WRITES, workload), theirs, numberOf(of))?.ratio ?? null
+function mostOf(results: Results, goal: Goal, peer: string): number | null {
+  if (goal.of !== 'recordsPerSecond') return null
+  return timesBetter(results, goal, BARE_WRITES, peer)?.ratio ?? null
 }
 
 function verdictOf(goal: Goal, peer: string, { ratio, ratioSpread }: Comparison, most: number | null): Verdict[] {
@@ -113,8 +144,8 @@ function verdictOf(goal: Goal, peer: string, { ratio, ratioSpread }: Comparison,
   return [{ goal, peer, ratio, spread: ratioSpread, isReached: ratio >= goal.atLeast, most }]
 }
 
-export function numberOf(of: Goal['of']): (measurement: Measurement) => number | null {
+export function numberOf({ of, load = TAIL_LOAD }: Metric): (measurement: Measurement) => number | null {
   if (of === 'memory') return ({ usage }) => usage?.residentBytesMax ?? null
-  if (of === 'latency') return ({ figures }) => figures?.[tailName(0.7, 0.99)] ?? null
+  if (of === 'latency') return ({ figures }) => figures?.[tailName(load, 0.99)] ?? null
   return (measurement) => measurement[of]
 }

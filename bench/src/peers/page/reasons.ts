@@ -3,12 +3,14 @@ import { PAYLOAD_WORKLOADS, SCALING_WORKLOADS } from '../workload.js'
 const PLAIN_FILE =
   'It passes its input to the operating system unchanged, without record boundaries, checksums, offsets or an index, and the file has no concurrent readers.'
 const LESS_AROUND_SYNC =
-  'Both write and sync in the calling thread. For each sync, the log also validates the batch, checks that its file has not been deleted or renamed, and records how far other processes may read.'
+  "It does less around each sync. By default the log passes each record to a writer thread and waits to be woken, which `writers: 'inline'` avoids. For each sync, the log also validates the batch, checks that its file has not been deleted or renamed, and records how far other processes may read."
 
 const OWN_SYNC =
-  'Each producer writes and syncs its own plain file in its own thread. This takes about half the CPU time per record, because there is no checksum, offset or index, and no other thread to wake.'
-const OWN_LOAD =
-  'Each system runs at the same fraction of its own maximum rate, so the log handles several times as many records.'
+  'Each producer writes and syncs its own plain file in its own thread. This takes less CPU time per record, because there is no checksum, offset or index, and no other thread to wake.'
+const DIRECT_WAKE =
+  'Its producer writes each burst and wakes the reader itself. In the log, a burst passes through a writer thread, and the reader verifies its checksum.'
+const FROM_MEMORY =
+  'It serves the reader from memory. In the log, a burst passes through a writer thread and the file, and the reader verifies its checksum.'
 const LOOP_PEERS = ['redis', 'sonic-boom', 'write-stream', 'better-sqlite3', 'lmdb', 'classic-level', 'hypercore']
 
 const CHECKED_START =
@@ -65,6 +67,6 @@ export const REASONS: Record<string, Record<string, string>> = {
   'readers-4': PLAIN_READS,
   'loop-none': SHARED,
   'loop-each': SHARED,
-  tail: each(['redis', 'nats'], OWN_LOAD),
+  tail: { ...each(FILE_PEERS, DIRECT_WAKE), redis: FROM_MEMORY },
   kill: each([...EMBEDDED, 'nats', 'hypercore'], CHECKED_START),
 }

@@ -124,7 +124,7 @@ function unmeasuredSection(results: Results): string {
 
 function settingsSection({ peers }: Results): string {
   const rows = peers.map(({ title, workloads }) => {
-    const settings = new Set(workloads.map(({ settings: text }) => text))
+    const settings = new Set(workloads.filter(({ unable }) => unable === undefined).map(({ settings: text }) => text))
     return [title, [...settings].join('; ')]
   })
   return `## Settings\n\n${table(['peer', 'settings, by workload'], rows)}`

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import type { Results } from '../results.js'
 import { writeResults } from '../resume.js'
@@ -25,6 +25,7 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
     const start =
       results.start ?? (existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Results).start : undefined)
     writeText(directory, { ...results, start })
+    removePlots(join(directory, PLOTS))
     for (const theme of THEMES) await writeCharts(chartsOf(results, theme), theme, join(directory, PLOTS), render)
     const charts = chartsOf(results, 'light')
     writeFileSync(join(directory, PLOTS, TABLES_FILE), tablesOf(results, charts))
@@ -36,6 +37,13 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
 export function writeText(directory: string, results: Results): void {
   writeResults(join(directory, 'benchmarks.json'), results)
   writeFileSync(join(directory, 'benchmarks.md'), pageOf(results, chartsOf(results, 'light'), PLOTS))
+}
+
+/** Removes the plots of earlier results, which may include workloads that these results lack. */
+function removePlots(directory: string): void {
+  if (!existsSync(directory)) return
+  for (const name of readdirSync(directory))
+    if (THEMES.some((theme) => name.endsWith(`-${theme}.svg`))) rmSync(join(directory, name))
 }
 
 function writeReadme(directory: string, results: Results, charts: readonly Chart[]): void {

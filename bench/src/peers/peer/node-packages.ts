@@ -10,22 +10,25 @@ const CANNOT = {
   topics: 'not measured: its driver uses a separate file or database per topic',
 }
 
+const PLAIN_CANNOT = { steady: 'a plain file has no retention', topics: CANNOT.topics }
+const FOLLOWER = 'A following reader is woken through shared memory after each burst is written.'
+
 /** The npm packages that a Node application might use instead of Walrus. Each runs one thread per producer. */
 export const nodePackages: readonly Peer[] = [
   nodePackage({
     name: 'sonic-boom',
-    about:
-      'One plain file per producer, without record boundaries or checksums. It buffers 64 KiB per write, or all in-flight records if each write is synced.',
+    about: `One plain file per producer, without record boundaries or checksums. It buffers 64 KiB per write, or all in-flight records if each write is synced. ${FOLLOWER} In that case it writes on the calling thread.`,
+    cannot: PLAIN_CANNOT,
     settings: { none: 'fsync: false', each: 'fsync: true', second: 'fsync: false, fdatasync each second' },
   }),
   {
     name: 'write-stream',
     title: 'fs.WriteStream',
-    about: 'One plain file per producer, without record boundaries or checksums.',
+    about: `One plain file per producer, without record boundaries or checksums. ${FOLLOWER}`,
     async setUp() {
       return {
         version: process.version,
-        cannot: CANNOT,
+        cannot: PLAIN_CANNOT,
         settings: settingsOf({
           none: 'drained',
           each: 'cork, write, fdatasync',

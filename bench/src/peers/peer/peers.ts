@@ -10,7 +10,7 @@ import { walrusRust } from './walrus-rust.js'
 
 /** The peers, in the order in which they run. The first is the reference for all comparisons. */
 export const PEERS: readonly Peer[] = [
-  walrusNode,
+  ...walrusNode,
   ...walrusRust,
   ...kafka,
   ...rocksdb,

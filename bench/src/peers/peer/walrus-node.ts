@@ -1,10 +1,11 @@
 import { readFileSync } from 'node:fs'
-import { isInline } from '../inline.js'
-import type { Peer } from '../peer.js'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { InstalledPeer, Peer } from '../peer.js'
 import type { Workload } from '../workload.js'
 import { nodeDriver } from './node-driver.js'
 
-const PACKAGE = new URL('../../../../packages/actors/package.json', import.meta.url)
+export const THIS_BUILD = fileURLToPath(new URL('../../../../', import.meta.url))
 const DURABILITY = { none: "'os'", each: "'disk'", second: '{ everyMs: 1000 }' }
 
 function inFlight({ durability, depth }: Workload): string {
@@ -12,22 +13,51 @@ function inFlight({ durability, depth }: Workload): string {
   return durability === 'each' ? `${depth} in flight` : 'as many in flight as a lane of 1 MiB holds'
 }
 
-export const walrusNode: Peer = {
-  name: 'walrus-node',
-  title: 'Walrus for Node',
-  about:
-    'Each producer is a worker thread that attaches to the log. It uses `send` and `readySync`, `appendBatch` if records are synced, or `appendSync` if it waits for each ack. In that last case, and with a single paced producer, the producing thread opens and writes the log itself. With 10,000 topics, the lanes get 1 GiB of address space.',
-  async setUp() {
-    const { version } = JSON.parse(readFileSync(PACKAGE, 'utf8'))
-    return {
-      version,
-      settings: (workload) =>
-        [
-          `durability ${DURABILITY[workload.durability]}`,
-          ...(isInline(workload, workload.producers) ? ["writers 'inline'"] : []),
-          inFlight(workload),
-        ].join(', '),
-      driver: nodeDriver('walrus'),
-    }
-  },
+/** The names of one build's two peers. */
+export interface Build {
+  default: string
+  inline: string
+}
+
+export const CURRENT: Build = { default: 'walrus-node', inline: 'walrus-node-inline' }
+export const EARLIER: Build = { default: 'walrus-node-earlier', inline: 'walrus-node-earlier-inline' }
+
+/** Whether the peer is the log itself, in any build and with any writers. */
+export const isOurs = (name: string): boolean =>
+  [CURRENT, EARLIER].some((build) => name === build.default || name === build.inline)
+
+const ABOUT =
+  'Default settings, except for the durability that a workload asks for. Each producer is a worker thread that attaches to the log. It uses `send` and `readySync`, `appendBatch` if records are synced, or `await append` if it waits for each ack. With 10,000 topics, the lanes get 1 GiB of address space.'
+const ABOUT_INLINE =
+  "With `writers: 'inline'`, the producing thread opens and writes the log itself. It uses `appendSync` if it waits for each ack."
+const INLINE_ONLY = 'measured only with a single producer that is paced or waits for each ack'
+
+const versionOf = (root: string): string => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version
+
+export const walrusNode: readonly Peer[] = peersOf(CURRENT, 'Walrus for Node', THIS_BUILD, ABOUT)
+
+/** The peers of the earlier release that is built in `root`. */
+export const earlierWalrusNode = (root: string): Peer[] =>
+  peersOf(EARLIER, `Walrus for Node ${versionOf(root)}`, root, 'An earlier release, with the same driver and settings.')
+
+function peersOf(names: Build, title: string, root: string, about: string): Peer[] {
+  const installed = (engine: string, ...options: string[]): InstalledPeer => ({
+    version: versionOf(root),
+    packages: root,
+    settings: (workload) =>
+      [`durability ${DURABILITY[workload.durability]}`, ...options, inFlight(workload)].join(', '),
+    driver: nodeDriver(engine),
+  })
+  return [
+    { name: names.default, title, about, setUp: async () => installed('walrus') },
+    {
+      name: names.inline,
+      title: `${title}, inline writers`,
+      about: ABOUT_INLINE,
+      setUp: async () => ({
+        ...installed('walrus-inline', "writers 'inline'"),
+        unable: ({ kind, depth }) => (depth === 1 || kind === 'tail' ? undefined : INLINE_ONLY),
+      }),
+    },
+  ]
 }

@@ -20,7 +20,7 @@ export class Driver {
 
   constructor(name: string, driver: Command, assignment: Assignment, wrap: (words: string[]) => string[]) {
     this.#silenceSecondsMax =
-      SILENCE_SECONDS_MAX + assignment.seconds * (1 + assignment.loads.length) + assignment.warmUpSeconds
+      SILENCE_SECONDS_MAX + assignment.seconds * (1 + assignment.loads.length) + 2 * assignment.warmUpSeconds
     const path = join(assignment.directory, '..', 'assignment.json')
     writeFileSync(path, JSON.stringify(assignment))
     const { file, arguments: words, environment } = driver

@@ -2,8 +2,8 @@ import type { Workload } from '../workload.js'
 import type { Contender } from './contenders.js'
 import type { MeasureSettings } from './measure.js'
 
-/** Overhead per run: warming memory, starting and stopping processes, and deleting files. */
-const OVERHEAD_SECONDS = 4
+/** Overhead per run: starting and stopping processes, reading the warm-up back, warming memory, and deleting files. */
+const OVERHEAD_SECONDS = 2
 /** Replay time as a fraction of write time. */
 const REPLAY_SHARE = 0.5
 
@@ -19,12 +19,17 @@ export function estimateSeconds(
     const measured = found.rounds.flatMap((round) => (round === null ? [] : [round.wholeSeconds]))
     if (measured.length > 0) return sum + measured.reduce((total, seconds) => total + seconds, 0) / measured.length
     const warmUpSeconds = installed.warmUpSeconds ?? settings.warmUpSeconds
-    return sum + OVERHEAD_SECONDS + warmUpSeconds + writingSeconds(workload, settings.seconds) * (1 + REPLAY_SHARE)
+    // `tail` has a second, paced warm-up.
+    const warmUps = workload.kind === 'tail' ? 2 : 1
+    return (
+      sum + OVERHEAD_SECONDS + warmUps * warmUpSeconds + writingSeconds(workload, settings.seconds) * (1 + REPLAY_SHARE)
+    )
   }, 0)
 }
 
 function writingSeconds({ kind, loads = [], seconds: own }: Workload, seconds: number): number {
-  if (kind === 'tail') return seconds * (1 + loads.length)
+  // The replay of `tail` takes almost no time.
+  if (kind === 'tail') return (seconds * loads.length) / (1 + REPLAY_SHARE)
   // `steady` has no replay.
   if (kind === 'steady') return (seconds + (own ?? seconds)) / (1 + REPLAY_SHARE)
   // Cap the estimate at the default run length, because most peers reach a workload's byte limit long before its own time limit.

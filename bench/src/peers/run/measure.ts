@@ -1,6 +1,6 @@
+import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { removeTree, warmMemory } from '../../disk.js'
 import { type Disturbance, watchDisturbance } from '../../machine.js'
 import { type Figures, figuresOf } from '../figures.js'
@@ -61,10 +61,10 @@ export interface Probe {
 
 const NO_PROBE: Probe = { wrap: (words) => words, begin() {}, end() {} }
 
-const WARM_BYTES = 700 * 1024 * 1024
+/** Memory to warm as a multiple of the payload, allowing for headers and indexes. */
+const WARM_FACTOR = 1.125
 /** Disk space needed as a multiple of `bytesMax`, allowing for headers, write amplification (RocksDB, LMDB) and the warm-up. */
 const SPACE_FACTOR = 3
-const SETTLE_MS = 300
 const FREE_BYTES_MIN = 2 ** 30
 const POLL_MS = 1000
 /** A record limit that is never reached, but that fits into an integer in every driver's language. */
@@ -86,12 +86,10 @@ export async function measure(
   const children: Child[] = []
   let found: Omit<Measurement, 'wholeSeconds'>
   try {
-    warmMemory(home, WARM_BYTES)
     found = await measureIn(home, name, installed, workload, settings, children, probe)
   } finally {
     for (const child of children.reverse()) await child.kill()
     removeTree(home)
-    await sleep(SETTLE_MS)
   }
   return { ...found, wholeSeconds: (performance.now() - beginMs) / 1000 }
 }
@@ -110,6 +108,10 @@ async function measureIn(
   const assignment = assign(home, installed, workload, settings, starter.address)
   let driver = await starter.start(assignment, children)
   const startSeconds = (performance.now() - startMs) / 1000 - assignment.warmUpSeconds
+  // Otherwise the kernel would write back what remains of the warm-up during the run.
+  spawnSync('sync', ['-f', home])
+  // This comes last, because a virtual machine's host may reclaim free pages within seconds.
+  warmMemory(home, WARM_FACTOR * payloadBytesMax(workload, assignment))
   const processIds = children.map(({ id }) => id)
   const usageBefore = usageOf(processIds)
   const disturbanceSince = watchDisturbance(() => usageOf(processIds)?.cpuSeconds ?? 0)
@@ -133,7 +135,8 @@ async function measureIn(
   const { readers } = assignment
   const replayed =
     workload.kind === 'steady' ? { records: acknowledged, seconds: written.seconds } : await replay(driver)
-  await driver.end()
+  // Without fsync, closing would spend seconds on syncing files that are about to be deleted.
+  if (workload.durability !== 'none') await driver.end()
   if (replayed.records !== acknowledged * readers)
     throw new Error(
       `${name}: ${replayed.records} records were read back by ${readers} readers, but ${acknowledged} were acknowledged`,
@@ -154,6 +157,20 @@ async function measureIn(
     ...(figures === undefined ? {} : { figures }),
     ...(course === undefined ? {} : { course }),
   }
+}
+
+/** The most payload that a run may hold in its files. */
+export function payloadBytesMax({ payload }: Pick<Workload, 'payload'>, assignment: Assignment): number {
+  const { kind, loads, seconds, warmUpSeconds, recordsPerSecond, retainBytes, recordsMax, topics } = assignment
+  if (retainBytes > 0) return retainBytes
+  let records = recordsMax * topics.length
+  if (kind === 'loop') records = Math.min(records, recordsPerSecond * seconds)
+  if (kind === 'tail')
+    records = Math.min(
+      records,
+      loads.reduce((sum, load) => sum + load * seconds, loads[0] * warmUpSeconds),
+    )
+  return (records * (payload.least + payload.most)) / 2
 }
 
 /** Rejects if the disk gets nearly full, so that a peer whose retention cannot keep up fails without filling the disk for the others. */

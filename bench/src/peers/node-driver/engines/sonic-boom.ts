@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { syncEachSecond, syncNothing } from '../each-second.js'
 import type { Engine } from '../engine.js'
 import { loadPackage } from '../package-loader.js'
-import { replayPlainFile } from '../plain-file.js'
+import { followPlainFile, newDoorbell, replayPlainFile, ring } from '../plain-file.js'
 
 interface SonicBoom extends EventEmitter {
   write(value: Uint8Array): boolean
@@ -26,9 +26,12 @@ export const engine: Engine = {
     const { SonicBoom } = loadPackage<{ SonicBoom: SonicBoomClass }>(assignment.packages, 'sonic-boom')
     const path = join(assignment.directory, topic)
     const isSynced = durability === 'each'
+    const isFollowed = assignment.kind === 'tail'
+    const doorbell = newDoorbell()
     const stream = new SonicBoom({
       dest: path,
-      sync: false,
+      // Writing on the calling thread gives the lowest latency.
+      sync: isFollowed,
       contentMode: 'buffer',
       minLength: isSynced ? SYNCED_BYTES_MAX - 1 : WRITE_BYTES,
       maxWrite: isSynced ? SYNCED_BYTES_MAX : WRITE_BYTES_MAX,
@@ -58,11 +61,13 @@ export const engine: Engine = {
     async function send(values: Uint8Array[]): Promise<void> {
       let hasRoom = true
       for (const value of values) hasRoom = write(value)
-      if (isSynced) await written()
+      if (isSynced || isFollowed) await written()
       else if (!hasRoom) await once(stream, 'drain')
+      if (isFollowed) ring(doorbell)
     }
 
     return {
+      shared: doorbell,
       async produce(source) {
         while (!source.isOver) {
           if (isSynced) await send(source.takeMany(depth))
@@ -80,4 +85,6 @@ export const engine: Engine = {
       },
     }
   },
+
+  follow: followPlainFile,
 }

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
-import { type Durability, type Topic, type TopicOptions, Walrus, type WalrusHandle } from '@walrus-log/actors'
-import { isInline } from '../../inline.js'
+import { pathToFileURL } from 'node:url'
+import type { Durability, Topic, TopicOptions, Walrus, WalrusHandle } from '@walrus-log/actors'
 import type { Assignment } from '../../protocol.js'
 import { topicsInTurn, type Durability as Wanted } from '../../workload.js'
-import type { Engine } from '../engine.js'
+import type { Engine, Store, StorePlace } from '../engine.js'
 import type { Source } from '../source.js'
 
 /** `none` maps to `os`, because the peers also count a record only after it has reached the operating system. */
@@ -30,88 +30,111 @@ function retentionOf({ retainBytes }: Assignment): TopicOptions {
 
 const directoryOf = ({ directory }: Assignment): string => join(directory, 'walrus')
 
+/** Every build is loaded through its published entry. `packages` is the root of the build. */
+export async function loadWalrus({ packages }: Assignment): Promise<typeof Walrus> {
+  return (await import(pathToFileURL(join(packages, 'dist/index.js')).href)).Walrus
+}
+
+const attach = async ({ assignment, shared }: StorePlace): Promise<Walrus> =>
+  (await loadWalrus(assignment)).attach(shared as WalrusHandle)
+
 export const engine: Engine = {
   async prepare(assignment) {
     const { durability, topicsEach } = assignment
-    if (isInline(assignment, assignment.topics.length)) return { shared: undefined, close: async () => {} }
-    const walrus = await Walrus.open(directoryOf(assignment), {
+    const walrus = await (await loadWalrus(assignment)).open(directoryOf(assignment), {
       durability: DURABILITY[durability],
       ...(topicsEach > TOPICS_MANY ? { laneBytesMax: LANE_BYTES_MANY } : {}),
     })
     return { shared: walrus.handle(), close: () => walrus.close() }
   },
+  open: async (place) => storeOf(await attach(place), place, false),
+  follow,
+}
 
-  async open({ assignment, topic: name, shared }) {
-    const { depth, durability, topicsEach } = assignment
-    const walrus = isInline(assignment, assignment.topics.length)
-      ? await Walrus.open(directoryOf(assignment), { durability: DURABILITY[durability], writers: 'inline' })
-      : await Walrus.attach(shared as WalrusHandle)
-    const topics: Topic<Uint8Array>[] = await Promise.all(
-      topicsInTurn(name, topicsEach).map((topic) => walrus.topic<Uint8Array>(topic, retentionOf(assignment))),
-    )
-    const producers = topics.map((topic) => topic.producer())
-    const [producer] = producers
+/** For a single producer, which opens and writes the log on its own thread. */
+export const inlineEngine: Engine = {
+  async open(place) {
+    const { assignment } = place
+    const walrus = await (await loadWalrus(assignment)).open(directoryOf(assignment), {
+      durability: DURABILITY[assignment.durability],
+      writers: 'inline',
+    })
+    return storeOf(walrus, place, true)
+  },
+  follow,
+}
 
-    async function send(values: readonly Uint8Array[]): Promise<void> {
-      for (const value of values) while (!producer.send(value)) await producer.ready()
+async function storeOf(walrus: Walrus, { assignment, topic: name }: StorePlace, isInline: boolean): Promise<Store> {
+  const { depth, durability, topicsEach } = assignment
+  const topics: Topic<Uint8Array>[] = await Promise.all(
+    topicsInTurn(name, topicsEach).map((topic) => walrus.topic<Uint8Array>(topic, retentionOf(assignment))),
+  )
+  const producers = topics.map((topic) => topic.producer())
+  const [producer] = producers
+
+  async function send(values: readonly Uint8Array[]): Promise<void> {
+    for (const value of values) while (!producer.send(value)) await producer.ready()
+  }
+
+  async function settled(): Promise<void> {
+    await Promise.all(producers.map((one) => one.flush()))
+  }
+
+  /** Keeps at most `depth` records in flight, like the peers, in batches that fit a lane. */
+  async function produceSynced(source: Source): Promise<void> {
+    while (!source.isOver) {
+      const batches: Promise<unknown>[] = []
+      for (let sent = 0; sent < depth; sent += BATCH_RECORDS)
+        batches.push(producer.appendBatch(source.takeMany(Math.min(BATCH_RECORDS, depth - sent))))
+      await Promise.all(batches)
     }
+  }
 
-    async function settled(): Promise<void> {
-      await Promise.all(producers.map((one) => one.flush()))
+  async function produceAwaited(source: Source): Promise<void> {
+    if (isInline) while (!source.isOver) producer.appendSync(source.take())
+    else while (!source.isOver) await producer.append(source.take())
+  }
+
+  async function produceInTurn(source: Source): Promise<void> {
+    for (let turn = 0; !source.isOver; turn = turn + 1 === producers.length ? 0 : turn + 1) {
+      const value = source.take()
+      while (!producers[turn].send(value)) producers[turn].readySync()
     }
+    await settled()
+  }
 
-    /** Keeps at most `depth` records in flight, like the peers, in batches that fit a lane. */
-    async function produceSynced(source: Source): Promise<void> {
+  return {
+    shared: walrus.handle(),
+    async produce(source) {
+      if (topicsEach > 1) return produceInTurn(source)
+      if (durability === 'each' && depth > 1) return produceSynced(source)
+      if (depth === 1) return produceAwaited(source)
       while (!source.isOver) {
-        const batches: Promise<unknown>[] = []
-        for (let sent = 0; sent < depth; sent += BATCH_RECORDS)
-          batches.push(producer.appendBatch(source.takeMany(Math.min(BATCH_RECORDS, depth - sent))))
-        await Promise.all(batches)
-      }
-    }
-
-    async function produceInTurn(source: Source): Promise<void> {
-      for (let turn = 0; !source.isOver; turn = turn + 1 === producers.length ? 0 : turn + 1) {
         const value = source.take()
-        while (!producers[turn].send(value)) producers[turn].readySync()
+        while (!producer.send(value)) producer.readySync()
       }
-      await settled()
-    }
+      await producer.flush()
+    },
+    send,
+    settled,
+    async replay(expectation) {
+      for (const [index, topic] of topics.entries()) {
+        expectation.turnTo(index, topics.length)
+        for await (const batch of topic.read()) for (const record of batch) expectation.take(record.value)
+      }
+    },
+    async discard() {
+      await walrus.deleteTopic(name)
+    },
+    close: () => walrus.close(),
+  }
+}
 
-    return {
-      shared: walrus.handle(),
-      async produce(source) {
-        if (topicsEach > 1) return produceInTurn(source)
-        if (durability === 'each' && depth > 1) return produceSynced(source)
-        if (depth === 1) {
-          while (!source.isOver) producer.appendSync(source.take())
-          return
-        }
-        while (!source.isOver) {
-          const value = source.take()
-          while (!producer.send(value)) producer.readySync()
-        }
-        await producer.flush()
-      },
-      send,
-      settled,
-      async replay(expectation) {
-        for (const [index, topic] of topics.entries()) {
-          expectation.turnTo(index, topics.length)
-          for await (const batch of topic.read()) for (const record of batch) expectation.take(record.value)
-        }
-      },
-      close: () => walrus.close(),
-    }
-  },
-
-  async follow({ topic: name, shared }, received) {
-    const walrus = await Walrus.attach(shared as WalrusHandle)
-    const topic: Topic<Uint8Array> = await walrus.topic(name)
-    for await (const batch of topic.read({ follow: true })) {
-      let records = 0
-      for (const { value } of batch) if (value.length > 0) records++
-      received(records)
-    }
-  },
+async function follow(place: StorePlace, received: (records: number) => void): Promise<void> {
+  const topic: Topic<Uint8Array> = await (await attach(place)).topic(place.topic)
+  for await (const batch of topic.read({ follow: true })) {
+    let records = 0
+    for (const { value } of batch) if (value.length > 0) records++
+    received(records)
+  }
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { syncEachSecond, syncNothing } from '../each-second.js'
 import type { Engine } from '../engine.js'
-import { replayPlainFile } from '../plain-file.js'
+import { followPlainFile, newDoorbell, replayPlainFile, ring } from '../plain-file.js'
 import type { Source } from '../source.js'
 
 const sync = promisify(fdatasync)
@@ -26,11 +26,15 @@ export const engine: Engine = {
       await written(new Uint8Array(0))
     }
 
-    async function sendSynced(values: Uint8Array[]): Promise<void> {
+    async function writeTogether(values: Uint8Array[]): Promise<void> {
       stream.cork()
       const last = values.map(written)
       stream.uncork()
       await Promise.all(last)
+    }
+
+    async function sendSynced(values: Uint8Array[]): Promise<void> {
+      await writeTogether(values)
       await sync(descriptor)
     }
 
@@ -38,12 +42,21 @@ export const engine: Engine = {
       while (!source.isOver) await sendSynced(source.takeMany(depth))
     }
 
+    const doorbell = newDoorbell()
+
+    async function sendFollowed(values: Uint8Array[]): Promise<void> {
+      await writeTogether(values)
+      ring(doorbell)
+    }
+
     const endSyncing = durability === 'second' ? await syncEachSecond([path]) : syncNothing
 
     return {
+      shared: doorbell,
       produce: durability === 'each' ? produceSynced : produceUnsynced,
       async send(values) {
         if (durability === 'each') return sendSynced(values)
+        if (assignment.kind === 'tail') return sendFollowed(values)
         let hasRoom = true
         for (const value of values) hasRoom = stream.write(value)
         if (!hasRoom) await once(stream, 'drain')
@@ -57,4 +70,6 @@ export const engine: Engine = {
       },
     }
   },
+
+  follow: followPlainFile,
 }
