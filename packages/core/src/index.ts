@@ -12,6 +12,7 @@ export { anotherLog } from './backup/backup-partition.js'
 export { changesTooFast } from './backup/cut.js'
 export { needsItsCluster, nodeIsNoCut } from './backup/node-backup.js'
 export { nodeFolderOf, registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
+export { isQuickToOpen } from './backup/quick-opening.js'
 export { dropStage, finishStagedBackup } from './backup/staged-backup.js'
 export {
   isIncomplete,

@@ -16,6 +16,8 @@ const OPENING_CALLS: Record<keyof OpeningCalls, true> = {
   openProducers: true,
 }
 
+export const isOpeningCall = (name: string): boolean => Object.hasOwn(OPENING_CALLS, name)
+
 /**
  * Lets a log's first segment writer stand in for the reader pool, so that the first append need not wait for a pool thread to start. The
  * writer accepts a call only while it is idle: no producer has a lane to it, it is not opening a partition, and it is not running another
@@ -25,7 +27,7 @@ export function firstWriterAsStandIn(writer: SupervisedWriter, memory: SharedMem
   let isBusy = false
   return {
     takes: (name) =>
-      Object.hasOwn(OPENING_CALLS, name) &&
+      isOpeningCall(name) &&
       !isBusy &&
       !writer.hasFailed &&
       writer.load === writer.assignments.size &&

@@ -38,7 +38,7 @@ import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../group
 import { type GroupHost, GroupService } from '../groups/coordinator/group-service.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
-import { ReaderPool } from '../pool/reader-pool.js'
+import { ReaderPool, type StandIn } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
@@ -79,7 +79,7 @@ interface OpenTopic {
 
 /**
  * The host of a writable log. Owns the directory lock, the writers, the reader pool and the open topics, and answers the control calls of
- * all threads. Runs only in the thread that opened the log, and never blocks it on the disk.
+ * all threads. Runs only in the thread that opened the log, and blocks it on the disk only with inline writers.
  *
  * Invariants: `#lock` is held as long as any thread of the log may write; each topic has at most one `change` in progress.
  */
@@ -167,21 +167,22 @@ export class Host implements LogHost, GroupHost {
 
   /**
    * Locks and opens the namespace's directory. Throws `LOCKED` if it is still locked after `lockWaitMs`, and `INVALID_ARGUMENT` if it
-   * belongs to a cluster node. With `startsWriter`, the first writer starts at once and performs the file operations.
+   * belongs to a cluster node. `opener` performs the file operations in place of the reader pool; `'writer'` starts the first writer for that.
    */
   static async open(
     location: LogLocation,
     memory: SharedMemory,
     startWriter: StartWriter,
-    startsWriter = false,
+    opener?: 'writer' | StandIn,
   ): Promise<Host> {
     const { onEvent } = location.options
     // An error in the user's listener must not interrupt the work that raised the event.
     let options: FilledLogOptions = { ...location.options, onEvent: onEvent && ((event) => notifyUser(onEvent, event)) }
     const directory = directoryOf(location)
     const untilMs = performance.now() + options.lockWaitMs
-    const writer = startsWriter ? startSupervisedWriter(0, memory, options, startWriter) : undefined
-    let pool = new ReaderPool(directory, options.fileSystem, writer && firstWriterAsStandIn(writer, memory, directory))
+    const writer = opener === 'writer' ? startSupervisedWriter(0, memory, options, startWriter) : undefined
+    const standIn = opener === 'writer' ? firstWriterAsStandIn(writer!, memory, directory) : opener
+    let pool = new ReaderPool(directory, options.fileSystem, standIn)
     let lock: DirectoryLock | undefined
     let store: HostStore | undefined
     try {

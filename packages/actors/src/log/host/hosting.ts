@@ -3,6 +3,7 @@ import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import { ForwardingThread } from '../forward/forwarding-thread.js'
 import { InlineTurns } from '../lanes/inline-turns.js'
+import type { StandIn } from '../pool/reader-pool.js'
 import { thisMachine } from '../shared/machine.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { OpenStore } from '../shared/store.js'
@@ -15,7 +16,7 @@ import { ForwardingHost } from './forwarding-host.js'
 import { Host } from './host.js'
 import type { LogHost } from './log-host.js'
 import { ReadOnlyHost } from './read-only-host.js'
-import { hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
+import { directoryOf, hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
 import { warnOfFailures } from './unheard-events.js'
 
 export interface HostedLog {
@@ -60,9 +61,9 @@ async function startHost(
   const turns = given.writers === 'inline' && !given.readOnly ? new InlineTurns() : undefined
   // Inline writing uses only this thread, regardless of `writerThreadsMax`.
   const options = turns === undefined ? given : { ...given, writerThreadsMax: 1 }
-  const startWriter: StartWriter =
-    turns === undefined ? (start) => new WriterGroup(start, early) : await startInline(turns)
   const memory = SharedMemory.allocate(options.laneBytesMax)
+  const { startWriter, opener } =
+    turns === undefined ? writeInThreads(location, early) : await writeInline(location, memory, turns)
   const { destination, onEvent } = options
   const openLocal = (): Promise<Host | ReadOnlyHost> =>
     options.readOnly
@@ -72,7 +73,7 @@ async function startHost(
           { ...options, fileSystem: followed?.fileSystem ?? options.fileSystem },
           followed,
         )
-      : Host.open({ ...location, options }, memory, startWriter, early.areWaiting && !hasStore(location))
+      : Host.open({ ...location, options }, memory, startWriter, opener)
   const host =
     destination === undefined
       ? await openLocal()
@@ -90,8 +91,24 @@ async function startHost(
   return { client, host }
 }
 
+/** How a log's writers start, and what opens its files in place of the reader pool. */
+interface Writing {
+  startWriter: StartWriter
+  opener: 'writer' | StandIn | undefined
+}
+
+const writeInThreads = (location: LogLocation, early: EarlyThreads): Writing => ({
+  startWriter: (start) => new WriterGroup(start, early),
+  opener: early.areWaiting && !hasStore(location) ? 'writer' : undefined,
+})
+
 /** Loads the writer's code lazily, because the host's thread needs it only for inline writing. */
-async function startInline(turns: InlineTurns): Promise<StartWriter> {
-  const { InlineWriter } = await loadPart(() => import('../write/inline-writer.js'))
-  return (start) => new InlineWriter(start, turns)
+async function writeInline(location: LogLocation, memory: SharedMemory, turns: InlineTurns): Promise<Writing> {
+  const { InlineWriter, thisThreadAsStandIn } = await loadPart(() => import('./inline-hosting.js'))
+  const { fileSystem, destination } = location.options
+  const isOnDisk = fileSystem === undefined && destination === undefined && !hasStore(location)
+  return {
+    startWriter: (start) => new InlineWriter(start, turns),
+    opener: isOnDisk ? thisThreadAsStandIn(memory, directoryOf(location)) : undefined,
+  }
 }

@@ -43,7 +43,7 @@ export interface OpenedFiles extends TopicFiles {
 
 /**
  * The file operations that open a log, a topic or an idempotent producer. The reader pool runs them, or a segment writer during startup;
- * see `firstWriterAsStandIn` in `host/host.ts`. Each can be retried after its thread has died.
+ * see `host/first-writer.ts` and `host/inline-hosting.ts`. Each can be retried after its thread has died.
  */
 export interface OpeningCalls {
   makeDirectory(): void

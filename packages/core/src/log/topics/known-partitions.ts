@@ -15,7 +15,7 @@ import { loadWatermarks } from '../watermarks/watermarks.js'
 import { isName } from './names.js'
 import { CONFIG_FILE, SETTINGS_BYTES_MAX } from './topic-file.js'
 
-const FOLDER = '.partitions'
+export const PARTITIONS_FOLDER = '.partitions'
 const ENTRY = /^([^.].*)\.(\d+)$/
 
 const openingFile = (opening: number): string => `.opening-${opening}`
@@ -52,7 +52,7 @@ export interface MissingPartition {
 
 /** Finds the known partitions whose folders are missing or empty. Safe to run alongside a writer. */
 export function findMissingPartitions(fs: FileSystem, namespace: string): MissingPartition[] {
-  const folder = path.join(namespace, FOLDER)
+  const folder = path.join(namespace, PARTITIONS_FOLDER)
   const names = namesIn(fs, folder)
   if (names.length === 0 || !names.includes(lastOpeningFile(fs, namespace) ?? '')) return []
   const missing: MissingPartition[] = []
@@ -120,7 +120,7 @@ export function missingError([{ directory, entry }, ...others]: readonly Missing
 
 /** Updates the markers to match the existing folders. Call it after `requireKnownPartitions`, and before `openWatermarks`. */
 export function openKnownPartitions(fs: FileSystem, namespace: string, opening: number): void {
-  const folder = path.join(namespace, FOLDER)
+  const folder = path.join(namespace, PARTITIONS_FOLDER)
   try {
     if (!fs.exists(folder)) fs.makeDirectory(folder)
   } catch (error) {
@@ -148,7 +148,7 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
 
 /** Creates the partition's marker, and syncs it if `isDurable`. Call it once the partition's folder durably contains a file. */
 export function notePartition(fs: FileSystem, directory: string, isDurable = false): void {
-  const folder = path.join(namespaceOf(directory), FOLDER)
+  const folder = path.join(namespaceOf(directory), PARTITIONS_FOLDER)
   if (!fs.exists(folder)) return
   const entry = path.join(folder, `${path.basename(path.dirname(directory))}.${path.basename(directory)}`)
   if (!fs.exists(entry) && isPresent(fs, directory)) createIfRoom(fs, entry)
@@ -157,7 +157,7 @@ export function notePartition(fs: FileSystem, directory: string, isDurable = fal
 
 /** Removes a deleted topic's markers. Call it before removing the topic's folder. */
 export function forgetPartitions(fs: FileSystem, namespace: string, topic: string, partitions: number): void {
-  const folder = path.join(namespace, FOLDER)
+  const folder = path.join(namespace, PARTITIONS_FOLDER)
   if (!fs.exists(folder)) return
   for (let partition = 0; partition < partitions; partition++)
     removeIfExists(fs, path.join(folder, `${topic}.${partition}`))
