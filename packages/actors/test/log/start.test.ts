@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:
 import path from 'node:path'
 import type { Walrus } from '@walrus-log/actors'
 import { describe, expect, test } from 'vitest'
+import { EarlyThreads } from '#actors/log/shared/thread-entries.js'
 import { errorOf, expectRefusal, openLog, readValues, temporaryDirectory } from './fixture.js'
 import { writerThreads } from './writer-threads.js'
 
@@ -65,6 +66,21 @@ test('a topic is created even if the writer that was creating it dies', async ()
   await appendOne(walrus, 'first')
   expect(events).toContain('writer-restarted')
   expect(await readValues(await walrus.topic('t'))).toEqual(['first'])
+})
+
+test.each([
+  [2, 1],
+  [3, 2],
+])('with %i cores, %i of the threads start in advance', async (cores, count) => {
+  const threads = writerThreads()
+  const early = new EarlyThreads()
+  early.maybeStart({}, cores)
+  const started = threads.alive()
+  const writer = early.take('writer')
+  early.discard()
+  await writer?.terminate()
+  expect(writer).toBeDefined()
+  expect(started).toHaveLength(count)
 })
 
 describe('a log with inline writers', () => {

@@ -1,6 +1,7 @@
 // Starts the threads of segment writers. Importing the package loads this file, so it imports nothing of the log.
 
 import type { MessagePort } from 'node:worker_threads'
+import { usableCores } from '@walrus-log/core'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { type StartedThread, startThread, threadData, threadPort } from '../../runtime/threads/start-thread.js'
 import type { LogOptions } from './options.js'
@@ -15,18 +16,21 @@ const entryOf = (kind: ThreadKind): URL =>
   )
 
 /**
- * The threads of a log's first segment writer. They start before the opening thread has loaded the log's code, so that all three threads
+ * The threads of a log's first segment writer. They start before the opening thread has loaded the log's code, so that the threads
  * load in parallel, and then wait for their data. The creator must call `discard` once the log has opened or failed to open.
  */
 export class EarlyThreads {
   readonly #waiting = new Map<ThreadKind, StartedThread>()
 
-  /** Starts the threads if the options, which are not validated yet, call for writer threads on a local directory. */
-  maybeStart(options: LogOptions): void {
+  /**
+   * Starts the threads if the options, which are not validated yet, call for writer threads on a local directory. The sync thread starts
+   * here only if it gets a core of its own. Otherwise it would delay the other two, and a small first append does not need it.
+   */
+  maybeStart(options: LogOptions, cores = usableCores()): void {
     try {
       const { readOnly, writers, destination, store, fileSystem } = options
       if (readOnly || writers === 'inline' || destination || store || fileSystem) return
-      for (const kind of ['writer', 'sync'] as const)
+      for (const kind of cores > 2 ? (['writer', 'sync'] as const) : (['writer'] as const))
         this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0` }))
     } catch {
       // Ignore the error. An invalid option or a failure to start a thread is reported later, when the log is opened.
