@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { assemble } from './build/assemble.mjs'
-import { bundle, SHARED_FOLDER } from './build/bundle.mjs'
+import { bundle, CORE_BUNDLE, SHARED_FOLDER } from './build/bundle.mjs'
 import { EXIT_INTERRUPTED, runChild } from './child.mjs'
 
 export const root = fileURLToPath(new URL('..', import.meta.url))
@@ -129,7 +129,7 @@ export function removeStaleOutput(folders = packageFolders()) {
     }
     for (const entry of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
       // Skip the bundles: they have no source files of their own, and bundle.mjs removes the stale ones.
-      if (dirname(entry) === SHARED_FOLDER) continue
+      if (dirname(entry) === SHARED_FOLDER || CORE_BUNDLE.test(entry)) continue
       const source = entry.replace(/(\.d\.ts|(\.bundle)?\.js)(\.map)?$/, '')
       if (source !== entry && !existsSync(join(folder, 'src', `${source}.ts`))) rmSync(join(dist, entry))
     }

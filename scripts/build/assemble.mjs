@@ -5,7 +5,7 @@ import { dirname, join, posix } from 'node:path'
 
 /** The code to ship. For core and actors, only the bundles and the few files that threads load separately are needed. */
 const PROGRAM =
-  /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
+  /^(core\/[^/]+\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
 /** The type declarations to ship. The command package has none; kafka, cluster and console ship only those of their public API. */
 const TYPES =
   /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|schema|records\/(coverage|find|filter|search|search\.scan|shown)|server\/(handler|listen-types))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
@@ -95,7 +95,7 @@ function consoleEntry(root) {
     .replace(SOURCE_MAP, '')
     .replace(/^(\/\*\*[\s\S]*?\*\/|\/\/.*)\n/gm, '')
     .replaceAll("'./", "'./console/")
-    .replace("'@walrus-log/core'", "'./core/index.bundle.js'")
+    .replace("'@walrus-log/core'", "'./core/base.bundle.js'")
 }
 
 /** Matches a member's comment and declaration. tsc indents continuation lines, so a declaration ends at the first `;` at its own level. */

@@ -32,6 +32,51 @@ const SHARED_ENTRIES = [
 ]
 /** This thread's bundle contains only modules of its own package. Bundling lets a new process serve Kafka clients sooner. */
 const KAFKA_THREAD = 'kafka/dist/embedded/listener.worker.js'
+/**
+ * The chunks of actors that `Walrus.open` needs, each with the modules whose imports it takes. A module belongs to the first chunk that
+ * reaches it. Without these groups it would load twenty files, and Node takes 1 to 2 ms to find, read and link each.
+ */
+const CHUNKS = {
+  // Everything that the main entry loads eagerly, and what an actor thread adds to that.
+  shared: ['index.js', 'walrus/lazy-walrus.js'],
+  // What a scan thread, an actor system without a log, or a node needs too.
+  common: [
+    'system/system-host.js',
+    'system/system-options.js',
+    'log/host/unheard-events.js',
+    'log/pool/reader-pool.js',
+    'log/read/batch.js',
+    'log/read/control-records.js',
+    'log/read/gap.js',
+    'log/shared/errors.js',
+    'log/shared/file-system.js',
+    'log/shared/schedule.js',
+  ],
+  // What the Kafka listener's thread needs too.
+  'log-client': [
+    'log/client/log-client.js',
+    'log/client/topic-news.js',
+    'log/groups/group-client.js',
+    'log/host/host-connection.js',
+    'log/host/log-handle.js',
+    'log/pool/tasks.js',
+    'log/shared/store-options.js',
+  ],
+  'open-walrus': ['walrus/open-walrus.js'],
+  hosting: ['walrus/hosting.js', 'log/whole-log.js'],
+}
+/**
+ * Core is split into parts, so that a thread compiles only what it may run. Each part exports what these chunks of actors import from core,
+ * and all that the parts before it export. `index.bundle.js` exports everything, and shares its modules with the parts.
+ */
+const CORE_PARTS = {
+  base: ['shared'],
+  client: ['common', 'log-client', 'open-walrus', 'hosting'],
+  writer: ['inline-hosting'],
+}
+/** The files of core's bundle, relative to its `dist`. */
+export const CORE_BUNDLE = /^\w+\.bundle\.js(\.map)?$/
+const CORE_IMPORT = /^import \{([^}]*)\} from "@walrus-log\/core";$/m
 /** The folder in `dist` that holds the shared entry points and their chunks. */
 export const SHARED_FOLDER = 'bundle'
 /** Use comlink's ES module. Node would pick the CommonJS build, and every thread would have to load the CommonJS export parser. */
@@ -59,6 +104,8 @@ const RELATIVE_URL = /new URL\('(\.[^']+)', import\.meta\.url\)/g
 const USER_IMPORT = /\bimport\((?=[\w`])/g
 /** Also matches string literals that mention `import.meta.url`, so that they can be skipped. */
 const TEXT_OR_URL = /"(\\.|[^"\n\\])*import\.meta\.url(\\.|[^"\n\\])*"|import\.meta\.url/g
+
+/** @typedef {{ part: string, names: string[] }[]} CoreParts */
 
 /** @param {string} file */
 const changedMs = (file) => (existsSync(file) ? statSync(file).mtimeMs : 0)
@@ -131,12 +178,13 @@ const keepingByteOrderMarks = (code) =>
 /**
  * @param {string} folder
  * @param {import('rolldown').RolldownOutput['output']} output
+ * @param {(code: string) => string} [change] must keep the lines where they are, because of the source map
  */
-function publishAll(folder, output) {
+function publishAll(folder, output, change = (code) => code) {
   for (const part of output) {
     const isRuntime = part.fileName === 'rolldown-runtime.js'
     if (part.type === 'chunk') {
-      const code = part.code.replace(USER_IMPORT, '$&/* webpackIgnore: true */ ')
+      const code = change(part.code).replace(USER_IMPORT, '$&/* webpackIgnore: true */ ')
       publish(join(folder, part.fileName), escaped(isRuntime ? skipInheritedKeys(code) : code))
     } else publish(join(folder, part.fileName), part.source)
   }
@@ -160,8 +208,93 @@ async function bundleLibrary(rolldown, packages, { source, file, library }) {
   await made.close()
 }
 
+/** The names that a chunk imports from core. @param {string} code */
+const coreImportsOf = (code) => CORE_IMPORT.exec(code)?.[1].match(/(?<=^ |, )[\w$]+/g) ?? []
+
 /**
- * Bundles actors into a few chunks without duplicating code. Lazily loaded modules stay in separate chunks.
+ * The names that each part of core exports.
+ *
+ * @param {import('rolldown').RolldownOutput['output']} actors
+ * @returns {CoreParts}
+ */
+function corePartsOf(actors) {
+  /** @type {Set<string>} */
+  const names = new Set()
+  return Object.entries(CORE_PARTS).map(([part, chunks]) => {
+    for (const chunk of actors)
+      if (chunk.type === 'chunk' && chunks.includes(chunk.name))
+        for (const name of coreImportsOf(chunk.code)) names.add(name)
+    return { part, names: [...names] }
+  })
+}
+
+/** Makes a chunk import the smallest part of core that has all it needs. @param {string} code @param {CoreParts} parts */
+function importingCorePart(code, parts) {
+  const wanted = coreImportsOf(code)
+  const found = parts.find(({ names }) => wanted.every((name) => names.includes(name)))
+  return found
+    ? code.replace(CORE_IMPORT, `import {$1} from "@walrus-log/core/internal/${found.part}.bundle.js";`)
+    : code
+}
+
+/**
+ * @param {typeof import('rolldown').rolldown} rolldown
+ * @param {string} packages
+ * @param {CoreParts} parts
+ */
+async function bundleCore(rolldown, packages, parts) {
+  const folder = dirname(join(packages, CORE))
+  // The entries exist only in memory. If core's own were one, every part would depend on all of core. Each imports the one before it, so
+  // that a module is bundled into the first part that needs it.
+  /** @type {Map<string, string>} */
+  const entries = new Map()
+  for (const { part, names } of [...parts, { part: 'index', names: undefined }]) {
+    const earlier = [...entries.keys()].slice(-1).map((id) => `import ${JSON.stringify(id)}`)
+    const own = `export ${names === undefined ? '*' : `{ ${names.join()} }`} from './index.js'`
+    entries.set(join(folder, `${part}.mjs`), [own, ...earlier].join('\n'))
+  }
+  const inMemory = {
+    name: 'core-parts',
+    resolveId: (/** @type {string} */ id) => (entries.has(id) ? { id, moduleSideEffects: true } : null),
+    load: (/** @type {string} */ id) => entries.get(id),
+  }
+  const made = await rolldown({
+    input: [...entries.keys()],
+    platform: 'node',
+    external: (id) => !OWN.test(id),
+    // A part holds its modules itself, and exports to the later parts what they need of them.
+    preserveEntrySignatures: 'allow-extension',
+    plugins: [inMemory, keepModuleUrls(folder, folder)],
+    logLevel: 'warn',
+  })
+  const { output } = await made.generate({
+    dir: folder,
+    ...FORMAT,
+    entryFileNames: '[name].bundle.js',
+    chunkFileNames: '[name].bundle.js',
+    minifyInternalExports: false,
+    sourcemap: true,
+  })
+  publishAll(folder, output)
+  removeOthers(folder, CORE_BUNDLE, output)
+  await made.close()
+}
+
+/**
+ * Removes the chunks of earlier builds.
+ *
+ * @param {string} folder
+ * @param {RegExp} pattern
+ * @param {import('rolldown').RolldownOutput['output']} output
+ */
+function removeOthers(folder, pattern, output) {
+  const names = output.map(({ fileName }) => fileName)
+  const others = readdirSync(folder).filter((name) => pattern.test(name) && !names.includes(name))
+  for (const name of others) rmSync(join(folder, name), { force: true })
+}
+
+/**
+ * Bundles actors into a few chunks, and core into the parts that they need, without duplicating code. Lazily loaded modules stay in separate chunks.
  *
  * @param {typeof import('rolldown').rolldown} rolldown
  * @param {string} packages
@@ -187,15 +320,20 @@ async function bundleActors(rolldown, packages) {
     // Minified names change between builds, so a process that keeps running during an upgrade could import the wrong function.
     minifyInternalExports: false,
     paths: MODULES,
-    // Everything that the main entry loads eagerly.
-    codeSplitting: { groups: [{ name: 'shared', test: (id) => id === inputs[0] }] },
+    codeSplitting: {
+      groups: Object.entries(CHUNKS).map(([name, modules], index, all) => ({
+        name,
+        priority: all.length - index,
+        test: (id) => modules.some((module) => id === join(dist, module)),
+      })),
+    },
     sourcemap: true,
   })
+  const parts = corePartsOf(output)
+  await bundleCore(rolldown, packages, parts)
   mkdirSync(folder, { recursive: true })
-  publishAll(folder, output)
-  const names = output.map(({ fileName }) => fileName)
-  const others = readdirSync(folder).filter((name) => /\.(js|map)$/.test(name) && !names.includes(name))
-  for (const name of others) rmSync(join(folder, name), { force: true })
+  publishAll(folder, output, (code) => importingCorePart(code, parts))
+  removeOthers(folder, /\.(js|map)$/, output)
   await made.close()
 }
 
@@ -234,10 +372,11 @@ export async function bundle(root) {
     join(packages, name, 'dist/.tsbuildinfo'),
   )
   const sourcesMs = Math.max(...[...sources, fileURLToPath(import.meta.url)].map(changedMs))
-  const files = [CORE, ...THREADS, KAFKA_THREAD].map((entry) => join(packages, entry))
+  const files = [...THREADS, KAFKA_THREAD].map((entry) => join(packages, entry))
   const outputOf = (/** @type {string} */ file) => file.replace(/\.js$/, '.bundle.js')
-  const others = [...WITH_LIBRARY.map(({ file }) => file), `actors/dist/${SHARED_FOLDER}/index.js`].map((file) =>
-    join(packages, file),
+  const coreFiles = [...Object.keys(CORE_PARTS), 'index'].map((part) => `core/dist/${part}.bundle.js`)
+  const others = [...WITH_LIBRARY.map(({ file }) => file), ...coreFiles, `actors/dist/${SHARED_FOLDER}/index.js`].map(
+    (file) => join(packages, file),
   )
   if ([...others, ...files.map(outputOf)].every((file) => changedMs(file) > sourcesMs)) return
   const { rolldown } = await import('rolldown')

@@ -31,7 +31,10 @@ it("bundles resolve core's dependencies from where core is installed, and includ
     mkdirSync(dirname(join(root, file)), { recursive: true })
     writeFileSync(join(root, file), text)
   }
-  write('packages/core/package.json', '{"name":"@walrus-log/core","type":"module","exports":"./dist/index.bundle.js"}')
+  write(
+    'packages/core/package.json',
+    readFileSync(new URL('../../packages/core/package.json', import.meta.url), 'utf8'),
+  )
   write('packages/core/dist/index.js', "export { load } from './parts/load.js'\n")
   write(
     'packages/core/dist/parts/load.js',

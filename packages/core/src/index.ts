@@ -294,6 +294,7 @@ export {
   isNodeFileName,
   nameConflict,
 } from './log/topics/names.js'
+export { removingSettings } from './log/topics/removing-settings.js'
 export {
   configWithReplicas,
   placementWithReplicas,
@@ -315,7 +316,6 @@ export {
   type OffsetRange,
   ownedTopicError,
   ownerBySettings,
-  removingSettings,
   requireSafeTrim,
 } from './log/topics/topic-owner.js'
 export { admitTopic, checkTopicRequest, dependsOnOwner, knownSettings } from './log/topics/topic-rules.js'

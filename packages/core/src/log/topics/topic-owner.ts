@@ -8,8 +8,8 @@ import { SegmentReader } from '../../segment/segment-reader.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { producerIdOf } from '../producers/producer-registry.js'
 import { loadState } from '../state-file.js'
-import { isKept } from './cleanup-config.js'
 import { isName } from './names.js'
+import { removingSettings } from './removing-settings.js'
 import { type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
 // Journals and entities keep their state in topics that only they may trim. An owner writes `owner` into the settings of each
@@ -143,14 +143,6 @@ function unlessUnreadable<Result>(read: () => Result): Result | undefined {
     if (isWalrusError(error) || isErrorOf('RangeError', error)) return undefined
     throw error
   }
-}
-
-/** Lists the requested settings that would remove records that the owner needs. */
-export function removingSettings(owner: TopicOwner, { retention, cleanup }: TopicRequest): ('retention' | 'cleanup')[] {
-  const fields: ('retention' | 'cleanup')[] = []
-  if (!isKept({ retention })) fields.push('retention')
-  if (cleanup === 'compact' && owner !== 'states') fields.push('cleanup')
-  return fields
 }
 
 /** Whether acknowledged records survive a power failure. */
