@@ -14,10 +14,10 @@ import { promisify } from 'node:util'
 
 /** Budgets include headroom: 3 % for calls, 5 % for bytes, and less than 1 for small counts. @type {Record<string, Costs>} */
 export const BUDGETS = {
-  send: { calls: 11.7, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
-  append: { calls: 52.3, bytes: 1400, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
+  send: { calls: 3.5, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
+  append: { calls: 46.1, bytes: 1400, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
   'topic-append': {
-    calls: 54.3,
+    calls: 48.1,
     bytes: 1400,
     promises: 2.2,
     lookups: 1.2,

@@ -33,11 +33,18 @@ export function offsetOf(receipt: Receipt): number | undefined {
 }
 
 /** The acknowledgement of a later record in the same batch as `first`. */
-export function ackAfter(first: Ack, records: number): Ack {
+function ackAfter(first: Ack, records: number): Ack {
   const { partition, offset, timestamp, durability, duplicate } = first
   const ack: Ack = { partition, offset: offset < 0 ? offset : offset + records, timestamp, durability }
   if (duplicate) ack.duplicate = true
   return ack
+}
+
+/** The acknowledgements of `count` records of one batch, starting with `first`. */
+export function acksFrom(first: Ack, count: number): Ack[] {
+  const acks = new Array<Ack>(count)
+  for (let index = 0; index < count; index++) acks[index] = ackAfter(first, index)
+  return acks
 }
 
 /** Calls back with the outcome of the lane's last record, or of its last batch of `recordCount` records. */

@@ -1,6 +1,7 @@
 // The public producer: sends records to one topic, and decides when it stops accepting them (closed or fenced).
 // `ProducerLanes` owns its lanes and identity, `RecordWriter` encodes records, and `Backpressure` waits for room.
 
+import { isMainThread } from 'node:worker_threads'
 import { unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Waiter } from '../../runtime/lanes/doorbell.js'
 import { isTracing, propagation } from '../../runtime/tracing/active-context.js'
@@ -14,7 +15,7 @@ import { closedError } from '../shared/errors.js'
 import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import { type CallOptions, NO_RECORD_OPTIONS, type ProducerOptions, type RecordOptions } from '../shared/options.js'
 import { CODECS, type PreparedValue, type ValueCodec } from '../values/codec.js'
-import { type Ack, ackAfter } from './ack.js'
+import { type Ack, acksFrom } from './ack.js'
 import { Backpressure, copyValues } from './backpressure.js'
 import { blockForRoom, checkBlocking } from './blocking-backpressure.js'
 import { ProducerLanes } from './producer-lanes.js'
@@ -161,16 +162,22 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
    * `RECORD_TOO_LARGE`, `CLOSED` or `WRITER_FAILED`.
    */
   send(value: Value | null, options: RecordOptions = NO_RECORD_OPTIONS): boolean {
-    if (this.#isBlocked || this.#closing !== undefined || this.#records.hasQueuedAppends || isTurnOver())
+    const records = this.#records
+    if (this.#isBlocked || this.#closing !== undefined || records.hasQueuedAppends || (isMainThread && isTurnOver()))
       return this.#cannotSend()
-    return this.#records.send(value, propagation.isOn ? this.#traced(options) : options)
+    const traced = propagation.isOn ? this.#traced(options) : options
+    if (traced === NO_RECORD_OPTIONS && records.hasBytesCodec && records.only?.addStaged(value)) return true
+    return records.send(value, traced)
   }
 
   /** Like `send`, for a value that is already encoded in the topic's codec. The bytes are copied unchanged. */
   sendEncoded(bytes: Uint8Array, options: RecordOptions = NO_RECORD_OPTIONS): boolean {
-    if (this.#isBlocked || this.#closing !== undefined || this.#records.hasQueuedAppends || isTurnOver())
+    const records = this.#records
+    if (this.#isBlocked || this.#closing !== undefined || records.hasQueuedAppends || (isMainThread && isTurnOver()))
       return this.#cannotSend()
-    return this.#records.sendEncoded(bytes, propagation.isOn ? this.#traced(options) : options)
+    const traced = propagation.isOn ? this.#traced(options) : options
+    if (traced === NO_RECORD_OPTIONS && records.only?.addStaged(bytes)) return true
+    return records.send(bytes, traced, CODECS.bytes)
   }
 
   /**
@@ -359,7 +366,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
         signal?.throwIfAborted()
         const lane = this.#records.sendBatch(batch, common, codec)
         if (lane === undefined) return false
-        this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackAfter(ack, index))), reject)
+        this.#awaitAck(lane, records.length, (ack) => resolve(acksFrom(ack, records.length)), reject)
         return true
       }
       if (this.#maySendNow() && send(records, options)) return

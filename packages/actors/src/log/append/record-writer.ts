@@ -1,15 +1,7 @@
-import {
-  BATCH_HEADER_BYTES,
-  LENGTH_NULL,
-  padRecord,
-  RECORD_BYTES_MAX,
-  RECORD_HEADER_BYTES,
-  recordBytes,
-  writeRecordHeader,
-} from '@walrus-log/core'
+import { LENGTH_NULL, padRecord, RECORD_HEADER_BYTES, recordBytes, writeRecordHeader } from '@walrus-log/core'
 import { decodeRefusal, encodeRefusal } from '../lanes/outcome.js'
-import { CLOSED, FULL, type PartitionLane, TOO_LARGE } from '../lanes/partition-lane.js'
-import { batchTooLargeError, recordTooLargeError } from '../shared/errors.js'
+import { batchBytesOf, CLOSED, FULL, type PartitionLane, TOO_LARGE } from '../lanes/partition-lane.js'
+import { batchTooLargeError } from '../shared/errors.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../shared/options.js'
 import {
   CODECS,
@@ -61,7 +53,9 @@ export class RecordWriter implements OpenBatches {
   // The fields that the hot path reads come first; see `Producer`.
   readonly #codec: ValueCodec
   /** The lane for all records, if the producer has only one and it is open. */
-  #only: PartitionLane | undefined
+  only: PartitionLane | undefined
+  /** Whether values are stored as they are, so that `Producer.send` may stage them in `only` itself. */
+  readonly hasBytesCodec: boolean
   /** True while appends are waiting for room, so `send` must not overtake them. Set by `Backpressure`; stored here because `send` reads it. */
   hasQueuedAppends = false
   isCloseDue = false
@@ -84,22 +78,11 @@ export class RecordWriter implements OpenBatches {
   constructor(options: RecordWriterOptions) {
     this.#options = options
     this.#codec = options.codec
+    this.hasBytesCodec = options.codec === CODECS.bytes
     this.#fixed = options.fixed
     this.#growth = options.growth
     this.#nextPartition = options.firstPartition ?? 0
     this.lanes = Array.from({ length: options.partitions }, () => undefined)
-  }
-
-  /** Encodes a value with the topic's codec and sends it. Returns false if there is no room. */
-  send(value: unknown, options: RecordOptions): boolean {
-    if (options === NO_RECORD_OPTIONS && this.#codec === CODECS.bytes && this.#addPlain(value)) return true
-    return this.#put(value, this.#codec, options)
-  }
-
-  /** Sends bytes that are already encoded. Returns false if there is no room. */
-  sendEncoded(bytes: Uint8Array, options: RecordOptions): boolean {
-    if (options === NO_RECORD_OPTIONS && this.#addPlain(bytes)) return true
-    return this.#put(bytes, CODECS.bytes, options)
   }
 
   /** Encodes a record for a later `sendCaptured`, so that the caller may reuse its value, key and headers. */
@@ -111,15 +94,12 @@ export class RecordWriter implements OpenBatches {
   }
 
   /** Like `capture`, for a later `sendBatch` with the `bytes` codec. */
-  captureBatch(values: readonly unknown[], recordOptions: RecordOptions): Captured<(Uint8Array | null)[]> {
+  captureBatch(values: readonly unknown[], recordOptions: RecordOptions): Captured<readonly (Uint8Array | null)[]> {
     const { key, headers, options } = this.#captureOptions(recordOptions)
     const encoded = this.#encodeAll(values, key, this.#codec)
     // Refuse an oversized batch before copying it. Only the `bytes` codec returns the caller's memory.
     this.#checkedBatchBytes(encoded, key, headers)
-    return {
-      encoded: this.#codec === CODECS.bytes ? encoded.map((bytes) => bytes && Buffer.from(bytes)) : encoded,
-      options,
-    }
+    return { encoded: this.#codec === CODECS.bytes ? copyTogether(encoded) : encoded, options }
   }
 
   #captureOptions(options: RecordOptions): Pick<GivenOptions, 'key' | 'headers'> & { options: RecordOptions } {
@@ -139,8 +119,7 @@ export class RecordWriter implements OpenBatches {
 
   /** Returns false if there is no room. */
   sendCaptured({ encoded, options }: Captured<PreparedValue | null>): boolean {
-    if (options === NO_RECORD_OPTIONS && this.#addPlain(encoded)) return true
-    return this.#put(encoded, typeof encoded === 'string' ? CODECS.utf8 : CODECS.bytes, options)
+    return this.send(encoded, options, typeof encoded === 'string' ? CODECS.utf8 : CODECS.bytes)
   }
 
   get lastLane(): PartitionLane {
@@ -162,13 +141,13 @@ export class RecordWriter implements OpenBatches {
   keepSequences(): void {
     if (this.#fixed !== undefined) return
     this.#fixed = 0
-    this.#only = this.lanes[0]
+    this.only = this.lanes[0]
   }
 
   /** Forgets a lane that was released. The partition's next record opens a new one. */
   forget(lane: PartitionLane): void {
     this.lanes[lane.partition] = undefined
-    if (this.#only === lane) this.#only = undefined
+    if (this.only === lane) this.only = undefined
   }
 
   /** Closes the open batches and publishes them to the segment writers. */
@@ -176,20 +155,32 @@ export class RecordWriter implements OpenBatches {
     for (const lane of this.lanes) lane?.publish()
   }
 
-  /** The fast path: adds bytes without a key, headers or timestamp to an open batch that has room. Returns false in any other case. */
+  /** Adds bytes without a key, headers or timestamp. Returns false if they need the general path. */
   #addPlain(value: unknown): boolean {
+    const { only } = this
+    if (only?.addStaged(value)) return true
     if (!isBytes(value)) return false
-    const only = this.#only
     const lane = only ?? this.lanes[this.#nextPartition]
-    if (lane === undefined || !lane.addPlain(value)) return false
+    if (lane === undefined) return false
+    if (only === undefined) {
+      if (!lane.addPlain(value)) return false
+      this.#nextPartition = partitionAfter(lane.partition, this.lanes.length)
+    } else {
+      // The general path opens the batch if it has a sequence, a timeout or an added partition to check first.
+      const mayOpen = !lane.isNamed && this.checkPartition === undefined && !this.#growth?.hasGrown
+      if (!lane.stagePlain(value, mayOpen)) return false
+    }
     this.lastPartition = lane.partition
-    if (only === undefined) this.#nextPartition = partitionAfter(lane.partition, this.lanes.length)
     closeWhenDue(lane, this)
     return true
   }
 
-  /** Copies a record into its partition's lane, without allocating. Returns false if there is no room. */
-  #put(value: unknown, codec: ValueCodec, options: RecordOptions): boolean {
+  /**
+   * Encodes a record into its partition's lane. Returns false if there is no room. Do not split this function: it is too long for V8 to
+   * inline, which keeps its many branches out of the caller's loop, where every thread would pay for compiling them.
+   */
+  send(value: unknown, options: RecordOptions, codec: ValueCodec = this.#codec): boolean {
+    if (options === NO_RECORD_OPTIONS && codec === CODECS.bytes && this.#addPlain(value)) return true
     if (options !== NO_RECORD_OPTIONS && --this.#unchecked < 0) this.#checkNames(options)
     const { key, headers, timestamp, level, sequence } = takeOptions(
       options,
@@ -198,7 +189,7 @@ export class RecordWriter implements OpenBatches {
     )
     if (sequence !== undefined) this.keepSequences()
     // Try the fast path here too, because `ingest` supplies a sequence for every record, and most of its records are otherwise plain.
-    if (sequence !== undefined && this.#only?.isNext(sequence) && codec === CODECS.bytes) {
+    if (sequence !== undefined && this.only?.isNext(sequence) && codec === CODECS.bytes) {
       const isPlain = key === undefined && headers === undefined && timestamp === undefined && level === 0
       if (isPlain && this.#addPlain(value)) return true
     }
@@ -303,37 +294,36 @@ export class RecordWriter implements OpenBatches {
     return lane
   }
 
-  #encodeAll(values: readonly unknown[], key: Uint8Array | undefined, codec: ValueCodec): (Uint8Array | null)[] {
+  #encodeAll(
+    values: readonly unknown[],
+    key: Uint8Array | undefined,
+    codec: ValueCodec,
+  ): readonly (Uint8Array | null)[] {
+    if (codec === CODECS.bytes && areAllBytes(values)) return values
     const { topic } = this.#options
     return values.map((value) => (isNoValue(value, key) ? null : codec.encode(value, topic)))
   }
 
   /** Throws if the batch or one of its records is too large. */
   #checkedBatchBytes(
-    values: (Uint8Array | null)[],
+    values: readonly (Uint8Array | null)[],
     key: Uint8Array | undefined,
     headers: Uint8Array | undefined,
   ): number {
-    const commonBytes = (key?.length ?? 0) + (headers?.length ?? 0)
-    let batchBytes = BATCH_HEADER_BYTES
-    for (const value of values) {
-      const bytes = (value?.length ?? 0) + commonBytes
-      if (bytes > RECORD_BYTES_MAX) throw recordTooLargeError(bytes)
-      batchBytes += recordBytes(bytes, 0, 0)
-    }
+    const batchBytes = batchBytesOf(values, { key, headers })
     const { batchBytesMax } = this.#options
     if (batchBytes > batchBytesMax) throw batchTooLargeError(batchBytes, batchBytesMax)
     return batchBytes
   }
 
-  #sendEncodedBatch(lane: PartitionLane, values: (Uint8Array | null)[], given: GivenOptions): boolean {
+  #sendEncodedBatch(lane: PartitionLane, values: readonly (Uint8Array | null)[], given: GivenOptions): boolean {
     const { key, headers, sequence } = given
     this.#requireLane(lane)
     const batchBytes = this.#checkedBatchBytes(values, key, headers)
     const isLarge = batchBytes > lane.batchBytesMax
     if (isLarge && !lane.canSendLarge()) return false
     if (lane.isNamed) lane.prepareSequence(sequence, values.length)
-    return isLarge ? lane.sendLarge(values, given, batchBytes) : lane.sendBatch(values, given)
+    return isLarge ? lane.sendLarge(values, given, batchBytes) : lane.sendBatch(values, given, batchBytes)
   }
 
   #lane(partition: number): PartitionLane {
@@ -343,7 +333,7 @@ export class RecordWriter implements OpenBatches {
       this.#options.requireOpen()
       lane = this.#options.openLane(partition)
       this.lanes[partition] = lane
-      if (this.#fixed !== undefined || this.lanes.length === 1) this.#only = lane
+      if (this.#fixed !== undefined || this.lanes.length === 1) this.only = lane
     }
     return lane
   }
@@ -351,7 +341,7 @@ export class RecordWriter implements OpenBatches {
   #grow(partitions: number): void {
     if (partitions <= this.lanes.length) return
     while (this.lanes.length < partitions) this.lanes.push(undefined)
-    this.#only = undefined
+    this.only = undefined
   }
 
   #choosePartition(key: Uint8Array | undefined): number {
@@ -385,6 +375,27 @@ const ANY = -2
 
 /** `null` with a key is a tombstone, regardless of the codec. */
 const isNoValue = (value: unknown, key: Uint8Array | undefined): boolean => value === null && key !== undefined
+
+function areAllBytes(values: readonly unknown[]): values is readonly Uint8Array[] {
+  for (let index = 0; index < values.length; index++) if (!isBytes(values[index])) return false
+  return true
+}
+
+/** Copies the values into one allocation, which is several times faster than one for each. */
+function copyTogether(values: readonly (Uint8Array | null)[]): (Uint8Array | null)[] {
+  let bytes = 0
+  for (let index = 0; index < values.length; index++) bytes += values[index]?.length ?? 0
+  const { buffer, byteOffset } = Buffer.allocUnsafe(bytes)
+  const copies = new Array<Uint8Array | null>(values.length)
+  for (let index = 0, at = byteOffset; index < values.length; index++) {
+    const value = values[index]
+    const copy = value === null ? null : new Uint8Array(buffer, at, value.length)
+    copy?.set(value!)
+    copies[index] = copy
+    at += copy?.length ?? 0
+  }
+  return copies
+}
 
 /** Represents a tombstone's value in code that expects bytes. */
 const NO_VALUE = new Uint8Array(0)

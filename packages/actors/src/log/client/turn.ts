@@ -1,4 +1,3 @@
-import { isMainThread } from 'node:worker_threads'
 import { performance, setImmediate } from '../../runtime/timers.js'
 
 /**
@@ -12,9 +11,9 @@ const SENDS_PER_CHECK = 64
 let sendsLeft = SENDS_PER_CHECK
 let turnStartMs = -1
 
-/** Whether the main thread should yield to the event loop. Call it once per send. Always false in other threads. */
+/** Whether the main thread should yield to the event loop. Call it once per send, and only in that thread. */
 export function isTurnOver(): boolean {
-  if (!isMainThread || --sendsLeft > 0) return false
+  if (--sendsLeft > 0) return false
   sendsLeft = 1
   if (isReadTurnOver()) return true
   sendsLeft = SENDS_PER_CHECK

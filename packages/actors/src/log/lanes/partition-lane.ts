@@ -1,12 +1,13 @@
+import { types } from 'node:util'
 import {
   align8,
   BATCH_HEADER_BYTES,
   type BatchProperties,
   closeBatch,
   LENGTH_NULL,
+  RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
   Region,
-  recordBytes,
   writeRecord,
   writeRecordHeader,
 } from '@walrus-log/core'
@@ -22,6 +23,7 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { recordTooLargeError } from '../shared/errors.js'
 import type { EncodedRecords } from '../shared/transactions.js'
 import { BatchesInFlight, type OnRefused, type PendingAppend } from './batches-in-flight.js'
 import type { InlineTurns } from './inline-turns.js'
@@ -32,11 +34,24 @@ import { lanePlace } from './writer-lane.js'
 
 /**
  * A batch is published when it reaches this size. That is large enough to amortize the header and the checksum call, and small enough for a
- * lane to hold several batches.
+ * lane to hold several batches, and for a read of one record, which must verify its whole batch.
  */
 const BATCH_PUBLISH_BYTES = 64 * 1024
 
+/** The least distance between two checks whether the writer is asleep. */
 const IDLE_CHECK_BYTES = 4 * 1024
+
+/**
+ * This thread's staging buffer, in which a run of plain records is framed before one copy moves it to its lane. V8 copies into private
+ * memory with `memcpy`. A fast copy into shared memory needs a native call (see `Region.put`), which costs more than copying a kilobyte.
+ */
+const STAGED = new Uint8Array(BATCH_PUBLISH_BYTES)
+const STAGED_WORDS = new Int32Array(STAGED.buffer)
+/** For a larger value, the second copy costs more than the native call. */
+const STAGED_VALUE_BYTES_MAX = 4096
+/** The lane whose records are in `STAGED`. */
+let stagingLane: PartitionLane | undefined
+const { isUint8Array } = types
 
 export const FULL = -1
 export const TOO_LARGE = -2
@@ -64,16 +79,31 @@ export interface CommonFields {
 
 export type { EncodedRecords }
 
+/** The length of a batch of these values. Throws `RECORD_TOO_LARGE`. */
+export function batchBytesOf(
+  values: readonly (Uint8Array | null)[],
+  { key, headers }: Omit<CommonFields, 'level'>,
+): number {
+  const commonBytes = (key?.length ?? 0) + (headers?.length ?? 0)
+  let batchBytes = BATCH_HEADER_BYTES
+  for (let index = 0; index < values.length; index++) {
+    const bytes = (values[index]?.length ?? 0) + commonBytes
+    if (bytes > RECORD_BYTES_MAX) throw recordTooLargeError(bytes)
+    batchBytes += (bytes + RECORD_HEADER_BYTES + 7) & -8
+  }
+  return batchBytes
+}
+
 /** The batch header fields of an idempotent producer other than the lane's own. */
 export type ForeignProducer = Pick<BatchProperties, 'producerId' | 'producerEpoch' | 'sequenceFirst'> &
   Partial<Pick<BatchProperties, 'attributes'>>
 
 /**
- * The sending end of a record lane: one producer, one partition, one thread. Records are written directly into the lane's open batch, which
- * is then closed and published as a unit.
+ * The sending end of a record lane: one producer, one partition, one thread. Records are written into the lane's open batch, directly or
+ * through the staging buffer. The batch is then closed and published as a unit.
  *
- * Invariant: while `batchAt >= 0`, the open batch's records occupy [batchAt + header, next). Once it has a record, its number is
- * `lastBatch`.
+ * Invariants: while `batchAt >= 0`, the open batch's records occupy [batchAt + header, next). Once it has a record, its number is
+ * `lastBatch`. While `stagingLane === this`, the bytes of [stagedFrom, next) are still in `STAGED`, and `stagedLimit <= limit`.
  */
 export class PartitionLane {
   // The fields that `addPlain` uses are declared first, so that they are adjacent in memory; see `Producer`.
@@ -87,6 +117,9 @@ export class PartitionLane {
   /** Whether a plain record may join the open batch. False if the batch has an explicit timestamp or repeats earlier sequences. */
   #acceptsPlain = true
   #idleCheckAt = 0
+  /** While records are staged: the lane position of the first, and the position up to which they may go. Otherwise both are 0. */
+  #stagedFrom = 0
+  #stagedLimit = 0
   readonly partition: number
   readonly region: Region
   readonly lane: number
@@ -109,6 +142,8 @@ export class PartitionLane {
   level: number
   /** The size at which a batch is published. It is at most half of the ring, so that one batch can be written while the next is filled. */
   readonly #batchBytes: number
+  /** Whether the last batch was full before the writer had written the one before it. */
+  #isWriterBehind = false
   #batchAt = -1
   readonly #sequence: LaneSequence
   #hasGivenTime = false
@@ -170,7 +205,9 @@ export class PartitionLane {
       this.#writer.extend(this.#batchAt)
       this.limit = Math.min(this.#writer.limit, this.#batchAt + this.#batchBytes)
       if (this.next + bytes <= this.limit) return this.next
+      const isWriterBehind = this.#writer.hasBacklog
       this.publish()
+      this.#isWriterBehind = isWriterBehind
     }
     const needed = BATCH_HEADER_BYTES + bytes
     if (!this.#memory.isOpen || this.hasWriterFailed) return CLOSED
@@ -179,7 +216,8 @@ export class PartitionLane {
     const at = this.#writer.claim(needed)
     if (at < 0) return FULL
     this.#batchAt = at
-    this.#idleCheckAt = at
+    // A writer that is behind is not about to sleep.
+    this.#idleCheckAt = this.#isWriterBehind ? at + this.#batchBytes : at
     this.limit = Math.min(this.#writer.limit, at + Math.max(this.#batchBytes, needed))
     this.next = at + BATCH_HEADER_BYTES
     this.recordCount = 0
@@ -223,6 +261,7 @@ export class PartitionLane {
 
   /** Adds the record that was just written between `next` and `end` to the open batch. */
   add(end: number, timestampMs: number, level: number): void {
+    if (stagingLane === this) this.#unstage()
     this.next = end
     this.lastIndex = this.recordCount++
     this.#lastDeltaMs = timestampMs - this.#properties.timestampFirst
@@ -245,6 +284,7 @@ export class PartitionLane {
     const { length } = value
     const end = at + align8(RECORD_HEADER_BYTES + length)
     if (end > this.limit || !this.#acceptsPlain) return false
+    if (stagingLane === this) this.#unstage()
     const { u32 } = this.region
     // Write the padding first. It is within the record's last 8 bytes, which the header or the value then partly overwrite.
     u32[(end >>> 2) - 2] = 0
@@ -257,13 +297,72 @@ export class PartitionLane {
     return true
   }
 
+  /** Like `addPlain`, but stages the record if that pays, so that `addStaged` can add further ones. With `mayOpen`, opens a batch if needed. */
+  stagePlain(value: Uint8Array, mayOpen: boolean): boolean {
+    const { length } = value
+    const size = align8(RECORD_HEADER_BYTES + length)
+    if (length === 0 || length > STAGED_VALUE_BYTES_MAX) return this.addPlain(value)
+    if (this.next + size > this.limit && !(mayOpen && this.reserve(size) >= 0)) return false
+    if (!this.#acceptsPlain) return false
+    if (stagingLane === this && this.next + size > this.#stagedFrom + STAGED.length) this.#unstage()
+    if (stagingLane !== this) {
+      // Take the buffer from another lane only once per batch, or lanes that are used in turn would do so for every record.
+      if (stagingLane !== undefined && this.recordCount > 0) return this.addPlain(value)
+      if (stagingLane !== undefined) stagingLane.#unstage()
+      stagingLane = this
+      this.#stagedFrom = this.next
+      this.#lastDeltaMs = 0
+    }
+    this.#stageUpTo(Math.max(this.#idleCheckAt, this.next + size))
+    return this.addStaged(value)
+  }
+
+  #stageUpTo(position: number): void {
+    this.#stagedLimit = Math.min(position, this.limit, this.#stagedFrom + STAGED.length)
+  }
+
   /**
-   * Whether to check if the writer is asleep: at a batch's first record, and then every few KiB. Checking at every record would cause cache
-   * misses, because the writer keeps storing to that cache line.
+   * Continues the run that `stagePlain` began. Returns false if there is none, if a check of the writer is due, or if the value cannot be
+   * staged. Every thread that sends must compile this, so it repeats `writeRecordHeader` with literals, and has no rare branches.
+   */
+  addStaged(value: unknown): boolean {
+    if (!isUint8Array(value)) return false
+    const { length } = value
+    const { next } = this
+    const size = (length + 23) & -8
+    if (next + size > this.#stagedLimit || length === 0 || length > STAGED_VALUE_BYTES_MAX) return false
+    const at = next - this.#stagedFrom
+    const word = at >> 2
+    const wordEnd = (at + size) >> 2
+    const words = STAGED_WORDS
+    // The padding comes first, as in `addPlain`.
+    words[wordEnd - 2] = 0
+    words[wordEnd - 1] = 0
+    words[word] = length
+    words[word + 1] = -1
+    words[word + 2] = -1
+    words[word + 3] = 0
+    STAGED.set(value, at + 16)
+    this.next = next + size
+    this.lastIndex = this.recordCount++
+    return true
+  }
+
+  #unstage(): void {
+    this.region.put(this.#stagedFrom, new Uint8Array(STAGED.buffer, 0, this.next - this.#stagedFrom))
+    stagingLane = undefined
+    this.#stagedFrom = 0
+    this.#stagedLimit = 0
+  }
+
+  /**
+   * Whether to check if the writer is asleep: at a batch's first record, after a few KiB, and then each time the batch has doubled. Checking at
+   * every record would cause cache misses, because the writer keeps storing to that cache line.
    */
   isIdleCheckDue(): boolean {
     if (this.next < this.#idleCheckAt) return false
-    this.#idleCheckAt = this.next + IDLE_CHECK_BYTES
+    this.#idleCheckAt = this.next + Math.max(IDLE_CHECK_BYTES, this.next - this.#batchAt)
+    if (stagingLane === this) this.#stageUpTo(this.#idleCheckAt)
     return true
   }
 
@@ -314,6 +413,8 @@ export class PartitionLane {
   publish(): void {
     const at = this.#batchAt
     if (at < 0) return
+    if (stagingLane === this) this.#unstage()
+    this.#isWriterBehind = false
     this.#batchAt = -1
     this.limit = 0
     // The batch is empty if its first record was rejected. The next batch reuses its space, with a new timestamp.
@@ -323,23 +424,34 @@ export class PartitionLane {
     this.recordCount = 0
   }
 
-  /** Writes values into the lane and publishes them as one atomic batch of at most `batchBytesMax`. Returns false if there is no room. */
-  sendBatch(values: readonly (Uint8Array | null)[], common: CommonFields): boolean {
+  /** Publishes values as one atomic batch of `length` bytes, at most `batchBytesMax`. Returns false if there is no room. */
+  sendBatch(
+    values: readonly (Uint8Array | null)[],
+    common: CommonFields,
+    length = batchBytesOf(values, common),
+  ): boolean {
     const { key, headers, timestamp, level } = common
-    let bytes = 0
-    for (const value of values) bytes += recordBytes(value?.length ?? 0, key?.length ?? 0, headers?.length ?? 0)
     this.publish()
-    if (this.reserve(bytes) < 0) return false
+    if (this.reserve(length - BATCH_HEADER_BYTES) < 0) return false
+    this.#idleCheckAt = this.limit
     if (timestamp !== undefined) this.setTimestampFirst(timestamp)
     const isPlain = key === undefined && headers === undefined && level <= this.level
-    for (const value of values) {
-      if (isPlain && value !== null && this.addPlain(value)) continue
+    for (let index = 0; index < values.length; index = this.#addStagedFrom(values, index + 1)) {
+      const value = values[index]
+      if (isPlain && value !== null && this.stagePlain(value, false)) continue
       const end = writeRecord(this.region, this.next, { value, key, headers }, this.timestampFirst)
       this.add(end, this.timestampFirst, level)
     }
     this.publish()
     this.lastIndex = 0
     return true
+  }
+
+  /** Returns the index of the first value that was not added. A function of its own, so that V8 has only this loop to optimize. */
+  #addStagedFrom(values: readonly (Uint8Array | null)[], first: number): number {
+    let index = first
+    while (index < values.length && this.addStaged(values[index])) index++
+    return index
   }
 
   /**

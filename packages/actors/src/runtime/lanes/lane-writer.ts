@@ -90,6 +90,11 @@ export class LaneWriter {
     return this.#freeSeen
   }
 
+  /** Whether the receiver had entries left to release when the head was last loaded. */
+  get hasBacklog(): boolean {
+    return this.#position !== this.#headSeen
+  }
+
   /** The next entry's byte offset in the ring. */
   get #offset(): number {
     return (this.#position << POSITION_SHIFT) & this.#ringMask
