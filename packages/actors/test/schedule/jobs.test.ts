@@ -53,7 +53,11 @@ async function inheritUnreadable(later: LaterRecords, loss: 'known' | 'unknown' 
 /** Makes the current test store its intents as earlier releases do. */
 function omitDigests(): void {
   const { write } = ScheduleStore.prototype
-  const spy = vi.spyOn(ScheduleStore.prototype, 'write').mockImplementation(function (this: ScheduleStore, change, items) {
+  const spy = vi.spyOn(ScheduleStore.prototype, 'write').mockImplementation(function (
+    this: ScheduleStore,
+    change,
+    items,
+  ) {
     if (change.type === 'intent') for (const part of change.parts) delete part.digests
     return write.call(this, change, items)
   })
@@ -76,19 +80,22 @@ describe('records with their own ids, and recurring records', () => {
   test('an open intent of an unreadable job does not take a lost manual run for its occurrence', () =>
     runLossStory(580_239_420))
 
-  describe.each(['known', 'unknown'] as const)('an unreadable record in an open intent, after a loss that is %s,', (loss) => {
-    test('is not dropped because another record has taken its sequence', async () => {
-      expect(await inheritUnreadable(['other'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
-    })
+  describe.each(['known', 'unknown'] as const)(
+    'an unreadable record in an open intent, after a loss that is %s,',
+    (loss) => {
+      test('is not dropped because another record has taken its sequence', async () => {
+        expect(await inheritUnreadable(['other'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
+      })
 
-    test('is not repeated if it was appended with its sequence', async () => {
-      expect(await inheritUnreadable(['x'], loss)).toEqual({ texts: ['x'], warnings: [] })
-    })
+      test('is not repeated if it was appended with its sequence', async () => {
+        expect(await inheritUnreadable(['x'], loss)).toEqual({ texts: ['x'], warnings: [] })
+      })
 
-    test('is not repeated if it was appended with a later sequence', async () => {
-      expect(await inheritUnreadable(['other', 'x'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
-    })
-  })
+      test('is not repeated if it was appended with a later sequence', async () => {
+        expect(await inheritUnreadable(['other', 'x'], loss)).toEqual({ texts: ['other', 'x'], warnings: [] })
+      })
+    },
+  )
 
   test.each<[string, LaterRecords, 'known' | 'unknown' | 'none', string[], number]>([
     ['is settled by its sequence if nothing is lost', ['x'], 'none', ['x'], 0],
