@@ -1,10 +1,11 @@
 import { Readable } from 'node:stream'
 import { afterEach, expect, test, vi } from 'vitest'
-import type { LogRecord, Topic } from '#actors/index.js'
+import type { LogRecord, ReadOptions, Topic } from '#actors/index.js'
 import { WindowStore } from '#actors/log/pool/window-store.js'
+import { PoolSource } from '#actors/log/read/file-sources.js'
 import { SharedWaits } from '#actors/runtime/lanes/shared-waits.js'
 import { Walrus } from '#actors/walrus/walrus.js'
-import { openLog } from './fixture.js'
+import { openLog, readAll } from './fixture.js'
 
 afterEach(() => void vi.restoreAllMocks())
 
@@ -35,6 +36,24 @@ test('reads that are left early reuse their memory, and their last records stay 
   expect(new Set(rings.mock.results.map(({ value }) => value)).size).toBeLessThan(20)
   for (const { record, view } of kept)
     expect([view[0], view.at(-1), record.value[0]]).toEqual(Array(3).fill(record.offset))
+})
+
+test('a lookup reads only its batch, and a read that goes on from there returns every later record', async () => {
+  const walrus = await openLog(undefined, {}, Walrus)
+  const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
+  const valuesOf = (batch: number) => [0, 1].map((index) => new Uint8Array(40_000).fill(2 * batch + index))
+  // An open segment gets its first index entries at 8 MiB.
+  for (let batch = 0; batch < 120; batch++) await topic.appendBatch(valuesOf(batch))
+  const firstBytes = async (options: ReadOptions): Promise<number[]> =>
+    (await readAll(topic, options)).map(({ value }) => value[0])
+  const fills = vi.spyOn(PoolSource.prototype, 'fill')
+  const rings = vi.spyOn(WindowStore.prototype, 'takeRing')
+  for (const from of [10, 11, 12]) expect(await firstBytes({ from, to: from + 1 })).toEqual([from])
+  const windows = await Promise.all(fills.mock.results.map(({ value }) => value))
+  expect(windows.map(({ bytes }) => bytes)).toEqual(Array(3).fill(96 + 2 * 40_016))
+  expect(rings).not.toHaveBeenCalled()
+  expect(await firstBytes({ from: 11 })).toEqual(Array.from({ length: 229 }, (_, index) => 11 + index))
+  expect(rings).toHaveBeenCalled()
 })
 
 test('reads of many partitions reuse their memory', async () => {

@@ -311,7 +311,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /**
-   * Appends one record and blocks the calling thread until it is acknowledged. This is the fastest way to append in a
+   * Appends one record and blocks the calling thread until it is acknowledged. This has the lowest latency in a
    * thread that writes the log itself (`writers: 'inline'`). It also works in worker threads, and throws elsewhere.
    * Throws the same errors as `append`.
    */

@@ -38,6 +38,8 @@ export interface FillRequest {
   /** Report damage as gaps. */
   skip: boolean
   from: ReadPosition | { offset: number } | { timestampMs: number }
+  /** If an index has the offset, read only its batch or index interval, because the caller may want just one record. */
+  isNarrow?: boolean
   /** A view of shared memory. It is not sent as a WebAssembly memory: see `AHEAD_TASKS_MAX`. */
   memory: Uint8Array
   highWatermark: number
@@ -59,6 +61,8 @@ export type FillReply =
       bytesNeeded?: number
       gap?: ReadGap
       isCold?: boolean
+      /** Whether the read was narrowed, as the request allowed. */
+      isNarrow?: boolean
     }
   | { ok: false; error: EncodedError }
 
@@ -88,18 +92,19 @@ export async function fill(request: FillRequest): Promise<FillReply> {
   try {
     const reader = readerOf(await fileSystemOf(request), request)
     // Checking a cached position in a stub would cost a request to the object store.
-    const { start } = locate(reader, request.isCold ? undefined : indexes, request.from, request.highWatermark)
+    const { start, end } = locate(reader, request.isCold ? undefined : indexes, request.from, request.highWatermark)
     const { buffer, byteOffset, byteLength } = request.memory
+    const narrowEnd = request.isNarrow ? end : undefined
     const filled = reader.fill(
       start,
       new Region(buffer, byteOffset, byteLength),
       request.highWatermark,
       true,
-      request.written,
+      narrowEnd ?? request.written,
     )
     const { isCold } = reader
     if (request.closesFile || (request.isCold && !isCold)) closeReader(request)
-    return { ok: true, start, ...filled, isCold }
+    return { ok: true, start, ...filled, isCold, isNarrow: narrowEnd !== undefined }
   } catch (error) {
     closeReader(request)
     return { ok: false, error: encodeError(withCode(error)) }

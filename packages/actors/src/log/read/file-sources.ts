@@ -137,7 +137,8 @@ export class PoolSource implements WindowSource {
     const ready = this.#ahead.take(from, highWatermark)
     if (ready !== undefined) return ready
     const window = await this.#read(from, highWatermark)
-    if (window.bytes > 0) this.#ahead.start(window.next, highWatermark)
+    // After a narrow read, wait until the caller asks for more.
+    if (window.bytes > 0 && !window.isNarrow) this.#ahead.start(window.next, highWatermark)
     return window
   }
 
@@ -145,7 +146,7 @@ export class PoolSource implements WindowSource {
     return this.isCold ? unlessAborted(this.#signal, work) : work
   }
 
-  async #read(from: FillRequest['from'], highWatermark: number): Promise<Window> {
+  async #read(from: FillRequest['from'], highWatermark: number): Promise<Window & { isNarrow: boolean | undefined }> {
     const { windows, control } = this.#client
     if (this.#hasStoreFailed) await pauseForStore()
     for (let start = from; ; ) {
@@ -162,6 +163,7 @@ export class PoolSource implements WindowSource {
           ...this.#request,
           isCold,
           from: start,
+          isNarrow: true,
           memory: region.u8,
           highWatermark,
           written: this.#shared.durable,
@@ -172,8 +174,8 @@ export class PoolSource implements WindowSource {
       this.#hasStoreFailed = !reply.ok && reply.error.code === 'STORE_UNAVAILABLE'
       if (!reply.ok && this.isCold) continue
       if (!reply.ok) throw decodeError(reply.error)
-      const { bytes, next, gap } = reply
-      if (reply.bytesNeeded === undefined) return { region, bytes, content, next, gap }
+      const { bytes, next, gap, isNarrow } = reply
+      if (reply.bytesNeeded === undefined) return { region, bytes, content, next, gap, isNarrow }
       assert(reply.bytesNeeded > region.byteLength, 'the requested window is larger than the current one')
       this.#window = windows.takeLarger(window, reply.bytesNeeded)
       start = reply.next

@@ -96,7 +96,10 @@ function readBefore<Value>(
       const start = typeof from === 'number' ? offsetInAll(from, nexts[index], nexts) : from
       for await (const batch of readStored<Value>(client, topic, access, { ...options, partition, from: start })) {
         if (batch.baseOffset >= end) break
+        const isLast = batch.gap === undefined && batch.count > 0 && batch.offsetEnd >= end
         yield batch.gap === undefined ? batch.before(end) : batch
+        // Another pull could read a whole window in vain.
+        if (isLast) break
       }
     }
   })()
