@@ -160,7 +160,7 @@ export class SegmentReader {
 
   /**
    * Checks an interval against the segment's current file, and narrows it to the batch that contains `wanted`, as far as that saves
-   * reading. Returns undefined if the file does not have the expected batches, or cannot be read.
+   * reading. Returns undefined if the file does not have the expected batches, has lost ranges, or cannot be read.
    */
   narrow({ start, end }: IndexInterval, wanted: number): IndexInterval | undefined {
     const { baseOffset, generation } = start
@@ -169,6 +169,8 @@ export class SegmentReader {
     try {
       const file = this.#open(baseOffset)
       if (file === undefined || generation !== this.#generation) return undefined
+      // Headers may have survived within a lost range, but `fill` recognizes the range only at its start.
+      if (this.#gaps.length > 0) return undefined
       for (let { position, offset } = start; ; ) {
         const available = file.read(batchHeader.u8, 0, BATCH_HEADER_BYTES, position)
         const check = checkBatchHeader(batchHeader, 0, available)

@@ -120,6 +120,24 @@ it('reports a trimmed offset as out of range, and forgets its segment', () => {
   expect(cache.bytes).toBe(0)
 })
 
+it('reports an accepted loss as a gap, also from its second batch', () => {
+  const [directory, cache] = [sealed(LARGE), new IndexCache()]
+  const file = path.join(directory, segmentFileName(0))
+  const bytes = fs.readFileSync(file)
+  const { batchBytes } = read(new IndexCache(), directory, 0)
+  for (const offset of [10, 11]) bytes[offset * batchBytes + 1000] ^= 1
+  fs.writeFileSync(file, bytes)
+  fs.rmSync(path.join(directory, indexFileName(0)))
+  openPartition(directory, { recovery: 'skip' }).close()
+  const reader = new SegmentReader(new CountingFileSystem(), directory)
+  onTestFinished(() => reader.close())
+  for (const round of ['uncached', 'cached']) {
+    let filled = reader.fill(cache.locate(reader, 11).start, region, 40, true)
+    if (filled.bytes > 0) filled = reader.fill(filled.next, region, 40, true)
+    expect(filled.gap, round).toEqual({ reason: 'data-loss', from: 10, to: 12 })
+  }
+})
+
 it('stays within its size', () => {
   const [directory, cache] = [sealed(...Array(8).fill(LARGE)), new IndexCache(2000)]
   for (let offset = 1; offset < 320; offset += 13) {
