@@ -10,13 +10,17 @@ import {
   writeRecord,
 } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
+import type { PartitionGrowth } from '#actors/log/append/partition-growth.js'
 import { Producer } from '#actors/log/append/producer.js'
+import { RecordWriter } from '#actors/log/append/record-writer.js'
 import type { ControlCalls } from '#actors/log/client/calls.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
 import { endTurn } from '#actors/log/client/turn.js'
 import { openLanes } from '#actors/log/lanes/lane-table.js'
 import type { LargeBatches } from '#actors/log/lanes/large-batches.js'
 import { WriterLane } from '#actors/log/lanes/writer-lane.js'
+import { NO_RECORD_OPTIONS } from '#actors/log/shared/options.js'
+import { CODECS } from '#actors/log/values/codec.js'
 import { DOORBELL_AWAKE, DOORBELL_SLEEPING, WRITER_DOORBELL_AT, writerAt } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { below, randomBytes, randomOf, SEED } from '../../../core/test/support/random.js'
@@ -33,6 +37,7 @@ function fixture() {
   onTestFinished(() => client.close())
   let slots = 0
   return {
+    client,
     setWriterAsleep: (isAsleep: boolean) =>
       Atomics.store(memory.words, writerAt(0) + WRITER_DOORBELL_AT, isAsleep ? DOORBELL_SLEEPING : DOORBELL_AWAKE),
     open(codec = 'bytes') {
@@ -180,6 +185,33 @@ test('a sender that was ahead of its writer wakes it early again once the writer
   expect(sendSome(3 * 63 + 1, false)).toEqual([63, 63, 63])
   // The record that ends the full batch has just woken the writer, so it waits for the next check, after 4 KiB.
   expect(sendSome(62 + 6 + 2, true)).toEqual([63, 6, 1, 1])
+})
+
+test('a producer that returns to partition 0 after its topic has grown awaits its record there', () => {
+  const { client, setWriterAsleep } = fixture()
+  setWriterAsleep(false)
+  const growth = { hasGrown: false, take: () => 2 }
+  const identity = { producerId: 1, epoch: 1, sequenceNext: 0, level: 0 }
+  const records = new RecordWriter({
+    topic: 't',
+    partitions: 1,
+    codec: CODECS.bytes,
+    takesSequences: true,
+    fixed: undefined,
+    batchBytesMax: 64 * KIB,
+    openLane: (slot) =>
+      client.openLane({ partition: slot, slot, writer: 0, directory: '', skip: false }, identity, () => {}),
+    requireOpen: () => {},
+    growth: growth as PartitionGrowth,
+  })
+  const value = new Uint8Array(8)
+  for (let count = 0; count < 3; count++) records.send(value, NO_RECORD_OPTIONS)
+  growth.hasGrown = true
+  records.send(value, { key: 'd' })
+  expect(records.lastPartition).toBe(1)
+  records.keepSequences()
+  records.send(value, NO_RECORD_OPTIONS)
+  expect(records.lastLane.partition).toBe(0)
 })
 
 test('a batch that waits for room keeps the values that it was given', async () => {

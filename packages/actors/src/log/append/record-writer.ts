@@ -341,6 +341,8 @@ export class RecordWriter implements OpenBatches {
   #grow(partitions: number): void {
     if (partitions <= this.lanes.length) return
     while (this.lanes.length < partitions) this.lanes.push(undefined)
+    // End a staged run. If `keepSequences` resumed it later, `lastPartition` could name another partition.
+    this.only?.publish()
     this.only = undefined
   }
 
