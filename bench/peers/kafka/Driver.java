@@ -109,12 +109,18 @@ public final class Driver {
 
     var shared = isTuned ? null : new KafkaProducer<byte[], byte[]>(producerSettings());
     var counts = new AtomicLongArray(topics.size());
+    var connected = new CountDownLatch(topics.size());
     var warmed = new CountDownLatch(topics.size());
     var start = new CountDownLatch(1);
     var results = new Result[topics.size()];
     Thread[] threads = IntStream.range(0, topics.size()).mapToObj(index -> new Thread(() -> {
       try {
         var producer = isTuned ? new KafkaProducer<byte[], byte[]>(producerSettings()) : shared;
+        // Await each topic's first record before timing starts, as its partition may need seconds to get a leader. If the broker
+        // refused the first batch and accepted the second, an idempotent producer would also retry the first forever.
+        send(producer, "warm-" + index, firstValue(index), true);
+        if (!isTail()) send(producer, topics.get(index), firstValue(index), true);
+        connected.countDown();
         var warm = produce(producer, "warm-" + index, index, counts, true);
         if (index == 0) replayAll(1, List.of("warm-0"), new long[] {warm.records()}); // Warm up the read path too.
         var tail = isTail() ? new Tail(new KafkaConsumer<>(consumerSettings()), topics.get(index)) : null;
@@ -129,6 +135,7 @@ public final class Driver {
       }
     })).toArray(Thread[]::new);
     for (Thread thread : threads) thread.start();
+    connected.await();
     Thread.sleep((long) (work.get("warmUpSeconds").asDouble() * 1000));
     isWarm = true;
     warmed.await();
@@ -150,8 +157,13 @@ public final class Driver {
         "seconds", (endNs - fromNs) / 1e9,
         "samples", samples));
     if (isTail()) written.put("tails", tails);
+    else written.put("earlier", topics.size());
     say(written);
     return records;
+  }
+
+  static byte[] firstValue(int index) {
+    return values[index * PRODUCER_STEP % values.length];
   }
 
   static long retainBytes() {
@@ -184,19 +196,18 @@ public final class Driver {
     if (waits) acknowledged.get();
   }
 
+  /** Continues after the topic's first record, which `records` includes. */
   static Result produce(KafkaProducer<byte[], byte[]> producer, String topic, int index, AtomicLongArray counts, boolean isWarmUp)
       throws Exception {
     long recordsMax = work.get("recordsMax").asLong();
     boolean waits = work.get("depth").asInt() == 1;
-    int next = index * PRODUCER_STEP % values.length;
-    long records = 0;
+    int next = (index * PRODUCER_STEP + 1) % values.length;
+    long records = 1;
     long bytes = 0;
     long fromNs = System.nanoTime();
     while (records < recordsMax && !(isWarmUp ? isWarm : isOver)) {
       byte[] value = values[next];
-      // Always await a topic's first record, as its partition may have no leader yet. If the broker refused the first batch and
-      // accepted the second, an idempotent producer would retry the first forever.
-      send(producer, topic, value, waits || records == 0);
+      send(producer, topic, value, waits);
       next = next + 1 == values.length ? 0 : next + 1;
       bytes += value.length;
       counts.lazySet(index, ++records);

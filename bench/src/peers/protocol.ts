@@ -65,7 +65,7 @@ export interface Written {
   event: 'written'
   /** Acknowledged records, per producer. */
   records: number[]
-  /** The number of records written before timing started: one per topic, if producers have several topics. */
+  /** The number of records written before timing started: at most one per topic. */
   earlier?: number
   /** Payload bytes. */
   bytes: number

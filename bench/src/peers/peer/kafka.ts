@@ -28,8 +28,8 @@ const FLUSH: Record<Durability, string> = {
   each: 'flush.messages=1',
   second: 'flush.ms=1000',
 }
-/** JIT warm-up time for both JVMs. Their throughput still doubles during the first few seconds. */
-const WARM_UP_SECONDS = 8
+/** JIT warm-up time for both JVMs. On two cores, their compilers take most of the CPU time at first. */
+const WARM_UP_SECONDS = 20
 export const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
 
 export const kafka: readonly Peer[] = [
