@@ -43,6 +43,8 @@ export interface Workload {
   topicsEach?: number
   /** Overrides the default run length. */
   seconds?: number
+  /** Skips the warm-up, so that the run includes the compilation of its code. */
+  isCold?: boolean
   /** Caps the number of rounds. */
   roundsMax?: number
 }
@@ -79,6 +81,15 @@ export const SEED_WORKLOADS: readonly Workload[] = [
   seed('second-10', 'fsync each second, 10 producers', 10, 'second'),
   seed('second-1', 'fsync each second, 1 producer', 1, 'second'),
 ]
+
+/** About 50,000 records for each producer, which is too few for V8 to finish optimizing. */
+const COLD_BYTES = 384 * 2 ** 20
+
+/** The first records of new threads. The replay is each thread's first read. */
+const COLD_WORKLOADS: readonly Workload[] = [
+  seed('none-10-cold', 'no fsync, 10 producers in new threads', 10, 'none'),
+  seed('each-10-cold', 'fsync before each ack, 10 producers in new threads', 10, 'each'),
+].map((workload) => ({ ...workload, isCold: true, bytes: COLD_BYTES }))
 
 /** The number of rounds for workloads that are just one point on a curve, or that hardly vary. */
 const ROUNDS_FEW = 3
@@ -195,6 +206,7 @@ export const steadyWorkload = (minutes: number): Workload => ({
 
 export const WORKLOADS: readonly Workload[] = [
   ...SEED_WORKLOADS,
+  ...COLD_WORKLOADS,
   ...TAIL_WORKLOADS,
   ...KILL_WORKLOADS,
   ...LOOP_WORKLOADS,

@@ -70,12 +70,24 @@ describe('the benchmark page', () => {
     expect(tables()).not.toContain('Not measured yet')
   })
 
-  it('shows whether each aim is reached', () => {
-    expect(page()).toContain('| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..4.00) | **no** |')
+  /** Results in which the log is twice as fast as Kafka in every round. */
+  function steadyResults(): ReturnType<typeof someResults> {
+    const results = someResults()
+    results.peers[0].workloads[0].rounds = [100, 200, 200].map((rate) => measurement(rate))
+    return results
+  }
+
+  it('shows whether each aim is reached, unless the rounds disagree widely', () => {
+    expect(page(steadyResults())).toContain(
+      '| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..2.00) | **no** |',
+    )
+    expect(page()).toContain(
+      '| Kafka as in the original benchmark (Kafka) | 3 | 2.00 (2.00..4.00) | too noisy to tell |',
+    )
   })
 
   it('marks an aim that even bare writes do not reach', () => {
-    const results = someResults()
+    const results = steadyResults()
     results.peers[2].name = 'bare-writes'
     const { workloads } = results.peers[2]
     const rowWith = (rate: number): string | undefined => {
@@ -84,8 +96,8 @@ describe('the benchmark page', () => {
         .split('\n')
         .find((line) => line.includes('Kafka as in the original'))
     }
-    expect(rowWith(125)).toContain('| 2.00 (2.00..4.00) | 2.50 | no, nor do bare writes |')
-    expect(rowWith(150)).toContain('| 2.00 (2.00..4.00) | 3.00 | **no** |')
+    expect(rowWith(125)).toContain('| 2.00 (2.00..2.00) | 2.50 | no, nor do bare writes |')
+    expect(rowWith(150)).toContain('| 2.00 (2.00..2.00) | 3.00 | **no** |')
   })
 
   it('notes a workload that was measured on another machine', () => {

@@ -43,7 +43,7 @@ const earlier = topicsEach === 1 ? 0 : topicsEach
 const sourceOf = (recordsMax: number, stopAt: number, before = 0): Source =>
   new Source(values, index, recordsMax, { words, stopAt, countAt: COUNTS_AT + index }, before)
 
-if (!isReopening)
+if (!isReopening && assignment.warmUpSeconds > 0)
   await warmUp(engine, { assignment, shared }, { producer: index, values }, async (warm) => {
     answer({ name: 'running' })
     Atomics.wait(words, WARM_GO_AT, 0)

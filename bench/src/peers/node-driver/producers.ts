@@ -32,7 +32,8 @@ export async function runProducers(conversation: Conversation): Promise<void> {
     return new WorkerLine(new Worker(new URL('./producer.worker.js', import.meta.url), { name: topic, workerData }))
   }
   const producers = assignment.topics.map((topic, index) => start(assignment, topic, index))
-  if (assignment.written.length === 0) await startWarmUp(producers, words, assignment.warmUpSeconds)
+  if (assignment.written.length === 0 && assignment.warmUpSeconds > 0)
+    await startWarmUp(producers, words, assignment.warmUpSeconds)
   const [{ shared }] = await Promise.all(producers.map((producer) => producer.answer('ready')))
   let follower: Worker | undefined
   if (tail !== undefined) {

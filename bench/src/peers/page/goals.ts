@@ -4,7 +4,7 @@ import { BARE_WRITES } from '../peer/bare-writes.js'
 import { CURRENT, isOurs } from '../peer/walrus-node.js'
 import type { PeerResults, Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
-import { type Comparison, compare, roundsOf } from '../statistics.js'
+import { type Comparison, compare, isNarrow, roundsOf } from '../statistics.js'
 import { formatWhole } from '../table.js'
 import { TAIL_LOAD, TAIL_LOADS } from '../workload.js'
 
@@ -70,6 +70,9 @@ export const GOALS: readonly Goal[] = [
   rate('each-10', 'Redis', ['redis'], 5),
   rate('each-10', 'JetStream', ['nats'], 20),
   rate('each-10', 'plain files', PLAIN_FILES, 0.95),
+  rate('none-10-cold', 'plain files', PLAIN_FILES, 0.8),
+  rate('each-10-cold', 'plain files', PLAIN_FILES, 0.8),
+  { workload: 'none-10-cold', what: 'replay, plain files', against: PLAIN_FILES, atLeast: 1, of: 'replayPerSecond' },
   rate('each-1-wait', 'plain files', PLAIN_FILES, 0.65),
   { ...rate('each-1-wait', 'plain files, with our writers inline', PLAIN_FILES, 0.8), isInline: true },
   { ...rate('each-1-wait', 'the best log or database, with our writers inline', STORES, 0.9), isInline: true },
@@ -96,6 +99,8 @@ export interface Verdict {
   ratio: number
   spread: [number, number]
   isReached: boolean
+  /** Whether the rounds are too far apart for their median to count, and lie on both sides of the aim. */
+  isUndecided: boolean
   /** The bare-write rate divided by the peer's rate: roughly the best ratio that a log can reach. Null if unmeasured, or not a rate. */
   most: number | null
 }
@@ -139,9 +144,11 @@ function mostOf(results: Results, goal: Goal, peer: string): number | null {
   return timesBetter(results, goal, BARE_WRITES, peer)?.ratio ?? null
 }
 
-function verdictOf(goal: Goal, peer: string, { ratio, ratioSpread }: Comparison, most: number | null): Verdict[] {
-  if (ratio === null || ratioSpread === null) return []
-  return [{ goal, peer, ratio, spread: ratioSpread, isReached: ratio >= goal.atLeast, most }]
+function verdictOf(goal: Goal, peer: string, comparison: Comparison, most: number | null): Verdict[] {
+  const { ratio, ratios, ratioSpread: spread } = comparison
+  if (ratio === null || spread === null) return []
+  const isUndecided = !isNarrow(ratios) && spread[0] < goal.atLeast && goal.atLeast < spread[1]
+  return [{ goal, peer, ratio, spread, isReached: ratio >= goal.atLeast, isUndecided, most }]
 }
 
 export function numberOf({ of, load = TAIL_LOAD }: Metric): (measurement: Measurement) => number | null {

@@ -29,6 +29,12 @@ const ROWS: readonly Row[] = [
   },
 ]
 
+/** Compared only between builds. */
+const COLD_ROWS: readonly Row[] = [
+  { title: 'records/s, 10 new threads, synced', workload: 'each-10-cold', of: 'recordsPerSecond' },
+  { title: `records/s, 10 new threads, not synced (${OS})`, workload: 'none-10-cold', of: 'recordsPerSecond' },
+]
+
 /** Each cell compares the log with the strongest of the column's peers. */
 const COLUMNS: readonly { title: string; peers: readonly string[] }[] = [
   { title: 'original Walrus', peers: WALRUS_RUST },
@@ -66,7 +72,7 @@ export function headlineTable(results: Results, build: Build, hasRanges: boolean
 
 /** Compares this build with the earlier one. Returns '' if no earlier build was measured. */
 export function progressTable(results: Results): string {
-  const rows = measuredRows(results, EARLIER).map((row) => [
+  const rows = measuredRows(results, EARLIER, [...ROWS, ...COLD_ROWS]).map((row) => [
     row.title,
     ownCell(results, row, peerOf(CURRENT, row), false),
     ownCell(results, row, peerOf(EARLIER, row), false),
@@ -89,8 +95,8 @@ export const titleOf = ({ peers }: Results, build: Build): string =>
 
 const peerOf = (build: Build, { isInline }: Row): string => (isInline ? build.inline : build.default)
 
-const measuredRows = (results: Results, build: Build): Row[] =>
-  ROWS.filter((row) => roundsOf(results, peerOf(build, row), row.workload).some((round) => round !== null))
+const measuredRows = (results: Results, build: Build, rows = ROWS): Row[] =>
+  rows.filter((row) => roundsOf(results, peerOf(build, row), row.workload).some((round) => round !== null))
 
 const isBehind = (results: Results, { workload, load }: Row, peer: string): boolean =>
   cannotSustain(roundsOf(results, peer, workload), load)

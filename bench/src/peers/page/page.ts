@@ -96,13 +96,13 @@ function verdictSection(results: Results): string {
   if (verdicts.length === 0) return ''
   const titles = new Map(results.settings.workloads.map(({ name, title }) => [name, title]))
   const peers = new Map(results.peers.map(({ name, title }) => [name, title]))
-  const rows = verdicts.map(({ goal, peer, ratio, spread, isReached, most }) => [
+  const rows = verdicts.map(({ goal, peer, ratio, spread, isReached, isUndecided, most }) => [
     titles.get(goal.workload) ?? goal.workload,
     `${goal.what} (${peers.get(peer) ?? peer})`,
     `${goal.atLeast}`,
     `${formatRatio(ratio)} (${spread.map(formatRatio).join('..')})`,
     most === null ? '' : formatRatio(most),
-    reachedWords(isReached, most !== null && most < goal.atLeast),
+    isUndecided ? 'too noisy to tell' : reachedWords(isReached, most !== null && most < goal.atLeast),
   ])
   const headings = ['workload', 'against', 'aim', 'ours / theirs (range)', 'bare writes / theirs', 'reached']
   if (verdicts.some(({ most }) => most !== null)) return `## Aims\n\n${BARE}\n\n${table(headings, rows)}`
@@ -164,8 +164,8 @@ function peerSection({ peers }: Results): string {
 const METHOD = `## How it is measured
 
 - **One at a time**, in interleaved rounds: A B C, then C B A. Each run gets new processes and an empty directory.
-- **Warm code.** Each peer first writes to other topics for a second, or Kafka for eight. In Node, that time starts once all threads are
-  running, and the records are then read back and deleted.
+- **Warm code.** Each peer first writes to other topics for a second, or Kafka for twenty. In Node, that time starts once all threads are
+  running, and the records are then read back and deleted. The workloads "in new threads" have no warm-up.
 - **Warm memory.** Just before the clock starts, the file system is synced, and a file as large as the run's limit is written and deleted.
   A virtual machine's host reclaims free pages, and faulting them in again would slow all peers to a similar rate.
 - **The clock** runs from the first send to the last acknowledgement. Without fsync, a record counts once it has been

@@ -7,6 +7,8 @@ const LESS_AROUND_SYNC =
 
 const OWN_SYNC =
   'Each producer writes and syncs its own plain file in its own thread. This takes less CPU time per record, because there is no checksum, offset or index, and no other thread to wake.'
+const LESS_COMPILED =
+  "V8 compiles each thread's code separately, and the log has more of it: in the producers, the writers and the sync threads."
 const DIRECT_WAKE =
   'Its producer writes each burst and wakes the reader itself. In the log, a burst passes through a writer thread, and the reader verifies its checksum.'
 const FROM_MEMORY =
@@ -53,6 +55,8 @@ export const REASONS: Record<string, Record<string, string>> = {
     LARGE_PAYLOADS.map((name) => [name, { ...PLAIN_FILES, ...each(['lmdb', 'nats'], LESS_COPIED) }]),
   ),
   'none-10': PLAIN_FILES,
+  'none-10-cold': each(FILE_PEERS, LESS_COMPILED),
+  'each-10-cold': each(FILE_PEERS, LESS_COMPILED),
   'none-1': PLAIN_FILES,
   'second-10': PLAIN_FILES,
   'second-1': PLAIN_FILES,

@@ -256,7 +256,7 @@ function assign(
     durability,
     depth,
     seconds: workload.seconds ?? settings.seconds,
-    warmUpSeconds: warmUpOf(installed, settings),
+    warmUpSeconds: workload.isCold ? 0 : warmUpOf(installed, settings),
     // With retention, disk usage is already bounded.
     recordsMax: retainBytes > 0 ? RECORDS_MAX : Math.ceil(bytesMax / recordBytes / producers),
     payloads: settings.payloads,
