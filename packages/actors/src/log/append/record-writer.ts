@@ -383,7 +383,7 @@ function areAllBytes(values: readonly unknown[]): values is readonly Uint8Array[
   return true
 }
 
-/** Copies the values into one allocation, which is several times faster than one for each. */
+/** Copies the values into one allocation, rather than one for each. */
 function copyTogether(values: readonly (Uint8Array | null)[]): (Uint8Array | null)[] {
   let bytes = 0
   for (let index = 0; index < values.length; index++) bytes += values[index]?.length ?? 0

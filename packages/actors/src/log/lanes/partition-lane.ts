@@ -8,6 +8,7 @@ import {
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
   Region,
+  recordBytes,
   writeRecord,
   writeRecordHeader,
 } from '@walrus-log/core'
@@ -89,7 +90,7 @@ export function batchBytesOf(
   for (let index = 0; index < values.length; index++) {
     const bytes = (values[index]?.length ?? 0) + commonBytes
     if (bytes > RECORD_BYTES_MAX) throw recordTooLargeError(bytes)
-    batchBytes += (bytes + RECORD_HEADER_BYTES + 7) & -8
+    batchBytes += recordBytes(bytes, 0, 0)
   }
   return batchBytes
 }
@@ -300,7 +301,7 @@ export class PartitionLane {
   /** Like `addPlain`, but stages the record if that pays, so that `addStaged` can add further ones. With `mayOpen`, opens a batch if needed. */
   stagePlain(value: Uint8Array, mayOpen: boolean): boolean {
     const { length } = value
-    const size = align8(RECORD_HEADER_BYTES + length)
+    const size = recordBytes(length, 0, 0)
     if (length === 0 || length > STAGED_VALUE_BYTES_MAX) return this.addPlain(value)
     if (this.next + size > this.limit && !(mayOpen && this.reserve(size) >= 0)) return false
     if (!this.#acceptsPlain) return false
