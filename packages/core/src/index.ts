@@ -115,7 +115,7 @@ export {
   NO_CURSOR,
   type PartitionKey,
 } from './cursor/kafka-group-calls.js'
-export { KafkaGroups } from './cursor/kafka-groups.js'
+export { type GroupName, KafkaGroups, type KafkaGroupsOptions } from './cursor/kafka-groups.js'
 export {
   type Cursor,
   type CursorMarks,
@@ -250,7 +250,11 @@ export { noteBatch } from './log/producers/producer-recovery.js'
 export {
   checkProducerName,
   clampRegistry,
+  lastOpenings,
   loadRegistry,
+  mayHaveEvicted,
+  noteEvictions,
+  type OpeningResult,
   type ProducerOpening,
   type ProducerRegistry,
   producerIdOf,
@@ -391,9 +395,19 @@ export { COLD_READ, isStubFile, readStub, STUB_REPLACED, stubHeadBytes, stubIn }
 export { walkHeaders } from './segment/walk.js'
 export { looksSecret, printable, printableLines, shown } from './shown.js'
 export { BoundedFileSystem } from './storage/bounded-file-system.js'
-export { type DirectoryLock, LOCK_FILE, lockDirectory } from './storage/directory-lock.js'
+export {
+  type DirectoryLock,
+  isDirectoryShared,
+  isSharedLock,
+  LOCK_FILE,
+  lockDirectory,
+  ownSharedDirectory,
+  SHARED_FOLDER,
+  shareDirectory,
+} from './storage/directory-lock.js'
+export { tryLockFile } from './storage/file-lock.js'
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'
-export { isLockHeld } from './storage/lock-holder.js'
+export { isLockHeld, lockHolder } from './storage/lock-holder.js'
 export { NodeFileSystem } from './storage/node-file-system.js'
 export { fileBytes, publishFile, readWholeFile, removeIfExists } from './storage/publish-file.js'
 export { TimeLimit } from './time-limit.js'

@@ -40,7 +40,7 @@ import { SharedWrites } from './shared-writes.js'
 /** The group that a cluster uses for the text protocol's `GET`. A single host also reserves it, in case a cluster later adopts the log. */
 const GET_GROUP = '__get'
 
-type GroupName = Pick<CursorKey, 'group' | 'topic'>
+export type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
 export interface KafkaGroupsOptions {
   log: Cursors

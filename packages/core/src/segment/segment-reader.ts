@@ -93,6 +93,8 @@ export interface ReadGap {
 export interface SegmentReaderOptions {
   /** Report damage as a gap, instead of throwing `SEGMENT_CORRUPT`. */
   skip?: boolean
+  /** Called after a segment has been opened by its name, or found missing. It may throw. */
+  onOpened?: (() => void) | undefined
   /** Called when damage is found. Returns the partition's writes that are durable elsewhere but may be missing from its segments. */
   unsyncedWrites?: () => readonly WalEntry[]
 }
@@ -105,6 +107,7 @@ export class SegmentReader {
   readonly #fs: FileSystem
   readonly #directory: string
   readonly #skip: boolean
+  readonly #onOpened: SegmentReaderOptions['onOpened']
   readonly #unsyncedWrites: SegmentReaderOptions['unsyncedWrites']
   #file: OpenFile | undefined
   #fileBase = -1
@@ -117,10 +120,15 @@ export class SegmentReader {
   /** The merged segment to which the current fill last moved. */
   #mergeFollowed: string | undefined
 
-  constructor(fs: FileSystem, directory: string, { skip = false, unsyncedWrites }: SegmentReaderOptions = {}) {
+  constructor(
+    fs: FileSystem,
+    directory: string,
+    { skip = false, onOpened, unsyncedWrites }: SegmentReaderOptions = {},
+  ) {
     this.#fs = fs
     this.#directory = directory
     this.#skip = skip
+    this.#onOpened = onOpened
     this.#unsyncedWrites = unsyncedWrites
   }
 
@@ -487,9 +495,10 @@ export class SegmentReader {
     if (this.#file !== undefined && this.#fileBase === baseOffset) return this.#file
     this.close()
     const name = this.#path(baseOffset)
-    if (this.#skip && !this.#fs.exists(name)) return undefined
+    if (this.#skip && !this.#fs.exists(name)) return void this.#onOpened?.()
     const file = openSegmentFile(this.#fs, name, 'read')
     try {
+      this.#onOpened?.()
       const identity = identifySegment(this.#fs, this.#directory, baseOffset, file, { name, skip: this.#skip })
       if (identity === undefined && !this.#skip) {
         throw this.#corrupt(baseOffset, 0, baseOffset, 'no header of that segment')

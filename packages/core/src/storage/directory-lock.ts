@@ -7,8 +7,12 @@ import { listedLocks, type Mark, markDirectory, marksOf } from './directory-mark
 import { tryLockFile } from './file-lock.js'
 
 export const LOCK_FILE = 'LOCK'
+/** The folder in which the processes of a shared log find each other. It holds no data. */
+export const SHARED_FOLDER = '.shared'
+const OWNER_FILE = 'owner'
+const WHOLE_FILE = { start: 0, length: 0 }
 
-/** An exclusive lock on a directory, within and across processes. It lasts until `release` or the end of the process. */
+/** A lock on a directory, within and across processes. It lasts until `release` or the end of the process. */
 export interface DirectoryLock {
   release(): void
 }
@@ -18,27 +22,76 @@ export interface DirectoryLock {
  * The file names the holder only for diagnostics. Throws `LOCKED`, or `INVALID_ARGUMENT` if the directory cannot be locked.
  */
 export function lockDirectory(directory: string): DirectoryLock {
+  return holding((keep) => {
+    const descriptor = keep(openLockFile(directory))
+    if (!lock(descriptor, directory)) {
+      const isShared = lock(descriptor, directory, WHOLE_FILE)
+      throw lockedBy(descriptor, directory, isShared ? SHARED_REMEDY : EXCLUSIVE_REMEDY)
+    }
+    becomeWriter(directory, descriptor, keep)
+  })
+}
+
+/** Locks the directory together with the other processes of a shared log. That excludes `lockDirectory`, also in earlier releases. */
+export function shareDirectory(directory: string): DirectoryLock {
+  return holding((keep) => {
+    const descriptor = keep(openLockFile(directory))
+    if (!lock(descriptor, directory, WHOLE_FILE)) throw lockedBy(descriptor, directory, UNSHARED_REMEDY)
+  })
+}
+
+/** Makes this process the one that writes a shared log. Call it while `shareDirectory` is held. Throws `LOCKED` if another one does. */
+export function ownSharedDirectory(directory: string): DirectoryLock {
+  return holding((keep) => {
+    const descriptor = keep(openLockFile(directory))
+    fs.mkdirSync(path.join(directory, SHARED_FOLDER), { recursive: true })
+    const owner = keep(openLockFile(directory, path.join(SHARED_FOLDER, OWNER_FILE)))
+    if (!lock(owner, directory)) throw lockedBy(descriptor, directory, UNREACHABLE_REMEDY)
+    becomeWriter(directory, descriptor, keep)
+  })
+}
+
+/** Whether `lockDirectory` has failed because processes have the directory open as a shared log. */
+export const isSharedLock = (error: unknown): boolean =>
+  systemErrorCode(error) === 'LOCKED' && (error as Error).message.endsWith(SHARED_REMEDY)
+
+/** Whether processes have the directory open as a shared log. Takes its lock for a moment, so call it only if that is held. */
+export function isDirectoryShared(directory: string): boolean {
   const descriptor = openLockFile(directory)
-  const held = [descriptor]
+  try {
+    return !lock(descriptor, directory) && lock(descriptor, directory, WHOLE_FILE)
+  } finally {
+    fs.closeSync(descriptor)
+  }
+}
+
+type Keep = (descriptor: number) => number
+
+/** The descriptors that `take` passes to `keep` are closed when it throws, or else on release. */
+function holding(take: (keep: Keep) => void): DirectoryLock {
+  const held: number[] = []
   const release = (): void => {
     // The mark goes first, so that the next holder of the file does not find it.
     while (held.length > 0) fs.closeSync(held.pop()!)
   }
   try {
-    if (!lock(descriptor, directory)) throw lockedBy(descriptor, directory)
-    const mark = markDirectory(directory)
-    if (mark !== undefined) {
-      held.push(mark.descriptor)
-      const other = marksOf(directory, listedLocks()).find(({ length }) => length !== mark.length)
-      if (other !== undefined) throw markedBy(other, directory)
-    }
-    writeHolder(descriptor)
-    warnIfRoot(directory)
+    take((descriptor) => held[held.push(descriptor) - 1])
   } catch (error) {
     release()
     throw error
   }
   return { release }
+}
+
+function becomeWriter(directory: string, lockFile: number, keep: Keep): void {
+  const mark = markDirectory(directory)
+  if (mark !== undefined) {
+    keep(mark.descriptor)
+    const other = marksOf(directory, listedLocks()).find(({ length }) => length !== mark.length)
+    if (other !== undefined) throw markedBy(other, directory)
+  }
+  writeHolder(lockFile)
+  warnIfRoot(directory)
 }
 
 /** Root may write anywhere, as under `sudo`, and the directory's owner would learn of it only by a later `EACCES`. */
@@ -52,8 +105,8 @@ function warnIfRoot(directory: string): void {
   )
 }
 
-function openLockFile(directory: string): number {
-  const file = path.join(directory, LOCK_FILE)
+function openLockFile(directory: string, name = LOCK_FILE): number {
+  const file = path.join(directory, name)
   try {
     return fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT)
   } catch (error) {
@@ -67,9 +120,9 @@ function openLockFile(directory: string): number {
   }
 }
 
-function lock(descriptor: number, directory: string): boolean {
+function lock(descriptor: number, directory: string, shared?: typeof WHOLE_FILE): boolean {
   try {
-    return tryLockFile(descriptor)
+    return tryLockFile(descriptor, shared)
   } catch (error) {
     const code = systemErrorCode(error)
     const { message } = error as Error
@@ -132,17 +185,19 @@ function readHolder(descriptor: number): string {
   }
 }
 
-function lockedBy(descriptor: number, directory: string): WalrusError {
+const EXCLUSIVE_REMEDY =
+  '; close it there, or end that process. To read it concurrently, open with readOnly: true. To write it from several processes, open with shared: true in all of them'
+const SHARED_REMEDY = ', which shares it; open with shared: true, or close it in all processes'
+const UNSHARED_REMEDY =
+  ', which does not share it; open with shared: true there too. During a restart, set lockWaitMs to wait for that process'
+const UNREACHABLE_REMEDY =
+  ', whose socket cannot be reached; run all processes of a shared log on one host, or use a cluster'
+
+function lockedBy(descriptor: number, directory: string, remedy: string): WalrusError {
   const [line, ...space] = readHolder(descriptor).split(/(?<=\n)/)
   const pid = Number.parseInt(line, 10)
   const { holder, isHere } = describeHolder(pid, space.join(''))
-  return new WalrusError(
-    'LOCKED',
-    `${directory} is held by ${holder}; close it there, or end that process. To read it concurrently, open with readOnly: true`,
-    {
-      pid: isHere ? pid : undefined,
-    },
-  )
+  return new WalrusError('LOCKED', `${directory} is held by ${holder}${remedy}`, { pid: isHere ? pid : undefined })
 }
 
 function markedBy({ pid }: Mark, directory: string): WalrusError {

@@ -20,6 +20,60 @@ export interface RegisteredProducer {
   id: number
   /** Rises each time the producer is opened. Batches from earlier epochs are rejected. */
   epoch: number
+  /** Only in a shared log, whose producers outlive the host: the latest opening in each partition, or in `others`. */
+  openings?: Record<number | 'others', LastOpening>
+}
+
+/** `isNew` means that the epoch began at sequence 0, although the files may have records from before the name was evicted. */
+export interface LastOpening {
+  epoch: number
+  isNew?: true
+}
+
+/** The producers that may still be running in a partition of a shared log, by id. */
+export function lastOpenings({ producers }: ProducerRegistry, partition: number): Map<number, LastOpening> {
+  const last = new Map<number, LastOpening>()
+  for (const { id, openings } of Object.values(producers)) {
+    const opening = openings?.[partition] ?? openings?.others
+    if (opening !== undefined && opening.epoch > 0) last.set(id, opening)
+  }
+  return last
+}
+
+/** False if the topic has never had enough names for a partition to evict one. */
+export const mayHaveEvicted = ({ producers }: ProducerRegistry): boolean =>
+  Object.hasOwn(producers, UNKNOWN_NAMES) || Object.keys(producers).length >= NAMED_PRODUCERS_MAX
+
+/** What a partition's writer did when a producer was opened. */
+export interface OpeningResult {
+  partition: number
+  id: number
+  isNew: boolean
+  /** The producers that it evicted to make room. */
+  evicted: readonly number[]
+}
+
+/** Durably updates `openings`, because a table that is rebuilt from the files may not know of an eviction. */
+export function noteEvictions(fs: FileSystem, directory: string, results: readonly OpeningResult[]): void {
+  const registry = loadRegistry(fs, directory)
+  if (registry === undefined) return
+  const byId = new Map(Object.values(registry.producers).map((producer) => [producer.id, producer]))
+  const opened = new Set(results.map(({ id }) => id))
+  for (const { partition, id, isNew, evicted } of results) {
+    const openings = byId.get(id)?.openings
+    if (isNew && openings !== undefined) openings[partition] = { ...(openings[partition] ?? openings.others), isNew }
+    for (const other of evicted) if (!opened.has(other) && byId.has(other)) endOpening(byId.get(other)!, partition)
+  }
+  publishFile(fs, directory, REGISTRY_FILE, encodeRegistry(registry))
+}
+
+/** Fences the producer that was last opened in the partition, also in its other partitions. */
+function endOpening(producer: RegisteredProducer, partition: number): void {
+  if (producer.openings === undefined) return
+  const ended = (producer.openings[partition] ?? producer.openings.others).epoch
+  const all = Object.values(producer.openings)
+  for (const opening of all) if (opening.epoch === ended) opening.epoch = 0
+  if (all.every(({ epoch }) => epoch === 0)) delete producer.openings
 }
 
 /** The content of a topic's `producers.json`. */
@@ -40,6 +94,8 @@ export interface ProducerOpening {
   name: string
   /** Per partition, a lower bound on the next offset. Null if the producer is not being opened for that partition. */
   offsets: readonly (number | null)[]
+  /** Whether to store `openings`. */
+  outlivesHost?: boolean | undefined
 }
 
 /** Like `registerProducers` for a single producer, but throws if it is rejected. */
@@ -82,18 +138,23 @@ export function registerProducers(
 function register(
   { since, producers }: ProducerRegistry,
   ids: Set<number>,
-  { name, offsets }: ProducerOpening,
+  { name, offsets, outlivesHost }: ProducerOpening,
 ): RegisteredProducer {
   checkProducerName(name)
   const before = producers[name]
-  if (before === undefined && ids.size >= NAMED_PRODUCERS_MAX) forgetNames(producers, ids)
+  if (before === undefined && ids.size >= NAMED_PRODUCERS_MAX) forgetNames(producers, ids, outlivesHost)
   if (before !== undefined && before.epoch >= EPOCH_MAX) {
     throw new WalrusError('INVALID_ARGUMENT', 'the producer was opened too often; use another producerId', {
       field: 'producerId',
     })
   }
   const epoch = ((before ?? producers[UNKNOWN_NAMES])?.epoch ?? 0) + 1
-  const producer = { id: before?.id ?? newId(name, ids), epoch }
+  const producer: RegisteredProducer = { id: before?.id ?? newId(name, ids), epoch }
+  if (outlivesHost && !offsets.includes(null)) producer.openings = { others: { epoch } }
+  else if (outlivesHost) {
+    producer.openings = { others: { epoch: 0 }, ...before?.openings }
+    for (const [partition, offset] of offsets.entries()) if (offset !== null) producer.openings[partition] = { epoch }
+  }
   ids.add(producer.id)
   producers[name] = producer
   // Take the minimum, because a truncated partition continues at a lower offset.
@@ -106,12 +167,13 @@ function register(
 
 /**
  * Makes room for new names. A forgotten name gets its id back, and an epoch above all that it had, so the partitions still know its
- * sequences and fence its earlier producers. A name without epochs left is kept, because it would exhaust those of all others.
+ * sequences and fence its earlier producers. A name without epochs left is kept, because it would exhaust those of all others. So is
+ * one whose producer may outlive the host, until it is evicted.
  */
-function forgetNames(producers: Record<string, RegisteredProducer>, ids: Set<number>): void {
+function forgetNames(producers: Record<string, RegisteredProducer>, ids: Set<number>, isShared = false): void {
   let epochMax = 0
-  for (const [name, { id, epoch }] of Object.entries(producers)) {
-    if (epoch >= EPOCH_MAX) continue
+  for (const [name, { id, epoch, openings }] of Object.entries(producers)) {
+    if (epoch >= EPOCH_MAX || (isShared && openings !== undefined)) continue
     epochMax = Math.max(epochMax, epoch)
     delete producers[name]
     ids.delete(id)
