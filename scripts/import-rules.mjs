@@ -46,7 +46,7 @@ export const IMPORT_RULES = {
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
     'log/host':
       'runtime/** log/{shared,values,lanes,pool,write,client,forward,append,read,maintenance,transaction,groups/**,schedule}',
-    'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,append,read,host}',
+    'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,append,read,groups/coordinator,host}',
     log: 'runtime/** log/**',
     // The actor system. Its kernel is pure: threads, clocks and transports are passed to it.
     'system/kernel': 'runtime runtime/tracing',
@@ -128,6 +128,7 @@ export const IMPORT_RULES = {
       '@actors @store @kafka **',
     client:
       '@actors @ingest . security metadata replication/** net/** groups backup node node/{membership,security} node/{api,tier}',
+    shared: '@actors groups net/wire client',
     '{ingest,index}.ts': '@actors @ingest client',
   },
   console: {

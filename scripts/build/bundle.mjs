@@ -28,6 +28,8 @@ const SHARED_ENTRIES = [
   'log/record-parts.js',
   'runtime/schema.js',
   'log/raw/raw-log.js',
+  'log/raw/served-log.js',
+  'log/shared/errors.js',
   'log/groups/kafka-group-client.js',
 ]
 /** This thread's bundle contains only modules of its own package. Bundling lets a new process serve Kafka clients sooner. */

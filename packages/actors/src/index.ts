@@ -102,7 +102,7 @@ export type {
   PartitionEnds,
   ProducedBatch,
 } from './log/shared/destination.js'
-export type { CursorEvent, DivergenceEvent, StoreEvent, WriterEvent } from './log/shared/events.js'
+export type { CursorEvent, DivergenceEvent, OwnerChangedEvent, StoreEvent, WriterEvent } from './log/shared/events.js'
 export type {
   AlterOptions,
   CallOptions,

@@ -32,6 +32,7 @@ import { deletedTopicError, unknownTopicError } from '../log/shared/errors.js'
 import { loadFileSystem } from '../log/shared/file-system.js'
 import { signalOf } from '../log/shared/giving-up.js'
 import { type CallOptions, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
+import type { Ownership } from '../log/shared/sharing.js'
 import type { WalrusStats } from '../log/shared/stats.js'
 import type { OpenStore } from '../log/shared/store.js'
 import { needsStore, notOnCluster } from '../log/shared/store-options.js'
@@ -236,7 +237,7 @@ export class OpenWalrus extends Walrus {
   async stored(options?: CallOptions): Promise<void> {
     const client = this.#client
     client.requireWritable('stored()')
-    if (client.isForwarded) throw notOnCluster('stored()', 'store')
+    if (client.isInCluster) throw notOnCluster('stored()', 'store')
     if (!client.memory.hasStore) throw needsStore('stored()', 'store')
     const signal = signalOf(options)
     await unlessAborted(signal, client.control.stored!(false))
@@ -244,7 +245,7 @@ export class OpenWalrus extends Walrus {
 
   async backup(target: string, options: BackupOptions = {}): Promise<BackupReport> {
     this.#client.requireAccepting()
-    const source = this.#client.isForwarded ? await this.#client.control.backupTask!() : this.directory
+    const source = this.#client.isInCluster ? await this.#client.control.backupTask!() : this.directory
     const { runBackup } = await loadWholeLog()
     return runBackup(source, target, this.#fileSystem, options)
   }
@@ -291,9 +292,17 @@ export class OpenWalrus extends Walrus {
   async clusterState(options?: CallOptions): Promise<ClusterState | undefined> {
     this.#client.requireAccepting()
     const signal = signalOf(options)
-    if (!this.#client.isForwarded) return undefined
+    if (!this.#client.isInCluster) return undefined
     const state = await unlessAborted(signal, this.#client.control.clusterState!())
     return state && { ...state, topics: state.topics.map(statusWithReplicas) }
+  }
+
+  /** Undefined unless the log is shared. Throws in an attached thread. */
+  ownership(user: string): Ownership | undefined {
+    if (!this.#client.isShared) return undefined
+    if (this.#host !== undefined) return this.#host.ownership
+    const message = `on a shared log, ${user} works only in the thread that opened the log`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'thread' })
   }
 
   handle(): WalrusHandle {

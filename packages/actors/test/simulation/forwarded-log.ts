@@ -6,7 +6,7 @@ import { ForwardingLoop } from '#actors/log/forward/forwarding-loop.js'
 import type { ForwardedPartition } from '#actors/log/forward/messages.js'
 import { GroupClient } from '#actors/log/groups/group-client.js'
 import { answerAttachedThreads } from '#actors/log/host/answer-threads.js'
-import { ForwardingHost } from '#actors/log/host/forwarding-host.js'
+import { ForwardingHost, type ForwardingHostOptions } from '#actors/log/host/forwarding-host.js'
 import type { LargeBatches } from '#actors/log/lanes/large-batches.js'
 import type { Destination } from '#actors/log/shared/destination.js'
 import type { Machine } from '#actors/log/shared/machine.js'
@@ -42,6 +42,8 @@ export interface ForwardedLogOptions {
   startForwarder: () => SimulatedThread & { destination: Destination }
   /** The option of `Walrus.open`, but with a small default. It determines how many batches a lane can have in flight. */
   laneBytesMax?: number | undefined
+  /** By default, the host of a cluster's client. */
+  makeHost?: (options: ForwardingHostOptions) => ForwardingHost
   /** Called when a consumer receives its assignment. */
   onShares: (member: number, shares: readonly Share[]) => void
   onReleased: (releases: readonly Holding[]) => void
@@ -75,7 +77,8 @@ export class ForwardedLog {
       return timer
     }
     this.#options = options
-    const host = new ForwardingHost({
+    const { makeHost = (given) => new ForwardingHost(given) } = options
+    const host = makeHost({
       memory,
       name: 'a cluster',
       start: (start) => this.#start(start),

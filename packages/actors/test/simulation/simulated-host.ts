@@ -14,9 +14,11 @@ import { SyncLoop } from '#actors/log/commit/sync-loop.js'
 import { answerAttachedThreads } from '#actors/log/host/answer-threads.js'
 import { Host } from '#actors/log/host/host.js'
 import { simulatedStore } from '#actors/log/host/load-store.js'
+import type { HostedLog } from '#actors/log/host/log-host.js'
 import { LargeBatches } from '#actors/log/lanes/large-batches.js'
 import { TaskPool } from '#actors/log/pool/task-pool.js'
 import { ahead, type FillRequest, fill, store } from '#actors/log/pool/tasks.js'
+import type { FilledLogOptions } from '#actors/log/shared/options.js'
 import type { LogLink, OpenStore, StoreModule, StoreRequest } from '#actors/log/shared/store.js'
 import { WriterLoop } from '#actors/log/write/writer-loop.js'
 import type { WriterStart, WriterThreads } from '#actors/log/write/writer-threads.js'
@@ -30,6 +32,7 @@ import {
 } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { simulation } from '#actors/runtime/simulation.js'
+import type { ThreadEnd } from '#actors/runtime/threads/start-thread.js'
 import { setImmediate, setInterval, setTimeout } from '#actors/runtime/timers.js'
 import { simulatedChannel } from '#actors/testkit/simulated-port.js'
 import { hostActors } from '#actors/walrus/hosting.js'
@@ -78,7 +81,7 @@ export class SimulatedHosts {
   constructor() {
     const releases = this.#releases
     const { existsSync, openSync, statSync } = fs
-    const { writeFile } = fs.promises
+    const { rename, rm, writeFile } = fs.promises
     const { prototype } = NodeFileSystem
     for (const name of FILE_CALLS) {
       const real = prototype[name]
@@ -110,8 +113,10 @@ export class SimulatedHosts {
         statSync(this.#hostOf(file) ? os.tmpdir() : file, options)) as typeof statSync),
       // Keep simulated hosts from writing their statistics to the real disk.
       replace(fs.promises, 'writeFile', (file, ...rest) =>
-        this.#hostOf(file) ? new Promise<void>(() => {}) : writeFile(file, ...rest),
+        this.#hostOf(file) ? Promise.resolve() : writeFile(file, ...rest),
       ),
+      replace(fs.promises, 'rename', (file, to) => (this.#hostOf(file) ? Promise.resolve() : rename(file, to))),
+      replace(fs.promises, 'rm', (file, options) => (this.#hostOf(file) ? Promise.resolve() : rm(file, options))),
       replace(os, 'uptime', () => (Date.now() - this.#bootMs) / 1000),
       replace(threads, 'BroadcastChannel', ClosedAtEnd),
       replace(simulation, 'onKill', (release) => void releases.push(release)),
@@ -134,17 +139,27 @@ export class SimulatedHosts {
       laneBytesMax: 1024 * ARENA_CHUNK_BYTES,
       actors: { polling: false, memoryBytes: 1024 * ARENA_CHUNK_BYTES },
     })
+    const { client, host, store } = await this.host(root, options)
+    const system = hostActors(options, host, store)
+    return OpenWalrus.hosted({ client, host, system, store, fs: given.fs, fileSystem: undefined }) as unknown as Walrus
+  }
+
+  /** Puts a disk without an object store at the parent of `root`. */
+  mount(root: string, disk: FileSystem): void {
+    this.#hosts.set(path.dirname(root), { fs: disk } as SimulatedHostOptions)
+  }
+
+  /** Like `hostLog`, on a disk that has been mounted. */
+  readonly host = async (root: string, options: FilledLogOptions): Promise<HostedLog> => {
     const memory = SharedMemory.allocate(options.laneBytesMax)
     const location = { root, options, scratch: undefined }
-    const host = await Host.open(location, memory, (start) => this.#startWriter(start, given.fs))
+    const host = await Host.open(location, memory, (start) => this.#startWriter(start, this.#hostOf(root)!.fs))
     const client = new LogClient(memory, claimClient(memory), host, undefined)
     host.begin(client)
     openClient(memory, client.client)
     answerAttachedThreads(client, host)
-    const { store } = host
-    const system = hostActors(options, host, store)
     this.#releases.push(() => host.groups.close())
-    return OpenWalrus.hosted({ client, host, system, store, fs: given.fs, fileSystem: undefined }) as unknown as Walrus
+    return { client, host, store: host.store, release: async () => {} }
   }
 
   release(): void {
@@ -178,6 +193,11 @@ export class SimulatedHosts {
     const largeBatches = new LargeBatches(memory, writer)
     const loop = new WriterLoop({ memory, writer, fs: disk, filesMax, control, syncs: [toSync], largeBatches })
     const sync = new SyncLoop(memory, writer, 0, disk, fromWriter)
+    let [hasEnded, hasSyncEnded] = [false, false]
+    let onEnded!: (end: ThreadEnd) => void
+    const ended = new Promise<ThreadEnd>((resolve) => {
+      onEnded = resolve
+    })
     /** When the writer blocks, the sync loop runs. */
     const wait = (words: Int32Array, at: number, value: number): string => {
       while (words[at] === value)
@@ -186,9 +206,12 @@ export class SimulatedHosts {
       return 'ok'
     }
     runWhenRung(memory, writerAt(writer) + WRITER_DOORBELL_AT, 1, () => {
+      if (hasEnded) return
       const restore = replace(Atomics, 'wait', wait as never)
       try {
         while (loop.turn());
+        hasEnded = loop.isStopping
+        if (hasEnded) loop.end()
       } finally {
         restore()
       }
@@ -196,9 +219,14 @@ export class SimulatedHosts {
         writerPort.postMessage(got.message)
     })
     runWhenRung(memory, syncThreadAt(writer, 0) + SYNC_DOORBELL_AT, SYNC_MS_MAX, () => {
+      if (hasSyncEnded) return
       while (sync.turn());
+      hasSyncEnded = sync.isStopping
+      if (!hasSyncEnded) return
+      sync.end()
+      setImmediate(() => onEnded({ reason: 'stopped' }))
     })
-    return { control: hostPort, ended: new Promise(() => {}), addSyncThread: () => false }
+    return { control: hostPort, ended, addSyncThread: () => false }
   }
 }
 

@@ -8,6 +8,7 @@ import type {
   ProducedBatch,
 } from '@walrus-log/actors'
 import type { FollowedEnds } from '@walrus-log/actors/internal/log/shared/destination.js'
+import { refusedInDoubt } from '@walrus-log/actors/internal/log/shared/errors.js'
 import {
   hasJobs,
   type PendingQuery,
@@ -578,11 +579,6 @@ export class ClusterDestination implements Destination {
 function repeatedTooLong(remedy: string): WalrusError {
   const message = `the transaction may or may not have committed, because it got no answer for ${TRANSACTION_REPEAT_MS_MAX / 60_000} minutes; ${remedy}`
   return new WalrusError('UNKNOWN_OUTCOME', message)
-}
-
-function refusedInDoubt(what: string, cause: unknown): WalrusError {
-  const message = `${what} may or may not have succeeded, because an attempt got no answer, and the next was refused: ${(cause as Error).message}`
-  return new WalrusError('UNKNOWN_OUTCOME', message, { cause })
 }
 
 /** The frame's checksum may not cover the batches, so they are verified separately. */

@@ -56,6 +56,11 @@ export class Heartbeats {
     }
   }
 
+  /** The members that have joined their groups. */
+  get joined(): number[] {
+    return [...this.#sessions].filter(([, { member }]) => member.shares !== null).map(([id]) => id)
+  }
+
   /** Stops the member's heartbeats. */
   forget(id: number): void {
     this.#sessions.get(id)?.resolve(undefined)

@@ -84,6 +84,10 @@ export class Member {
     })
   }
 
+  get pid() {
+    return this.#child?.pid
+  }
+
   /** @param {object} message */
   send(message) {
     this.#child?.send(message)

@@ -4,7 +4,7 @@ import { commandTests } from './command.js'
 import { deliveryTests } from './deliveries.js'
 import { groupAdminTests, groupCommandTests } from './group-admin.js'
 import { groupTests } from './groups.js'
-import { clusterHost, type Host, logHost, securedHost } from './hosts.js'
+import { clusterHost, type Host, logHost, securedHost, sharedLogHost } from './hosts.js'
 import { joinedTests } from './joined.js'
 import { outageTests } from './outage.js'
 import { pauseTests } from './pauses.js'
@@ -17,7 +17,7 @@ import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
 import { clusterTopicAdminTests, topicAdminTests } from './topic-admin.js'
 import { tracingTests } from './tracing.js'
 
-// The same tests run against an embedded log, a cluster and a secured cluster. They are in one file so that they share the clusters.
+// The same tests run against an embedded log, a shared log, a cluster and a secured cluster. They are in one file so that they share the clusters.
 
 const cluster = clusterHost()
 const secured = securedHost()
@@ -36,7 +36,7 @@ function sharedTests(host: Host): void {
   describe('topic administration', () => topicAdminTests(host))
 }
 
-describe.each([logHost(), cluster])('with a $kind', sharedTests)
+describe.each([logHost(), sharedLogHost(), cluster])('with a $kind', sharedTests)
 describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
 
 describe('credentials', () => securedTests(secured))

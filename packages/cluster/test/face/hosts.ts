@@ -7,7 +7,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 /** The backend of a `Walrus`. All tests share one of each kind, so each test needs unique topic and actor names. */
 export interface Host {
-  readonly kind: 'log' | 'cluster' | 'secured cluster'
+  readonly kind: 'log' | 'shared log' | 'cluster' | 'secured cluster'
   /** `rights` are the documented rights for the test's operations. On a secured cluster, the client has only these. */
   walrus(rights: Partial<Rights>): Promise<Walrus>
 }
@@ -51,6 +51,19 @@ export function logHost(): Host {
     return opened
   })
   return { kind: 'log', walrus }
+}
+
+/** The tests use the second opener of the directory, whose calls go through the socket. */
+export function sharedLogHost(): Host {
+  const walrus = shared(async (atEnd) => {
+    const directory = temporaryDirectory(atEnd)
+    const owner = await Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+    atEnd(() => owner.close())
+    const opened = await Walrus.open(directory, { shared: true })
+    atEnd(() => opened.close())
+    return opened
+  })
+  return { kind: 'shared log', walrus }
 }
 
 /** Three `walrus serve` processes. A test that stops a node must restart it. */

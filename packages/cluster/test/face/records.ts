@@ -176,7 +176,7 @@ export function recordTests(host: Host): void {
     const walrus = await host.walrus({ ...uses('placed'), monitor: true })
     await appendNumbers(await walrus.topic<number>('placed', { codec: 'json' }), 0, 2)
     const state = await walrus.clusterState()
-    if (host.kind === 'log') return expect(state).toBeUndefined()
+    if (host.kind.endsWith('log')) return expect(state).toBeUndefined()
     expect(state).toMatchObject({
       hasMajority: true,
       nodes: [1, 2, 3].map((id) => ({ id, address: expect.any(String) })),

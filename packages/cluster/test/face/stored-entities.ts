@@ -89,7 +89,7 @@ export function storedEntityTests(host: Host): void {
     expect(await bills.get('ada').ask.with(PATIENT).total()).toBe(0)
     await bills.close()
     const outcome = await stored.delete('bob', PATIENT).catch(({ code }) => code)
-    expect(outcome).toBe(host.kind.endsWith('cluster') ? 'ACTOR_STOPPED' : true)
+    expect(outcome).toBe(host.kind === 'log' ? true : 'ACTOR_STOPPED')
   })
 
   test('non-reentrant entities refuse an ask that would form a cycle', async () => {

@@ -1,6 +1,7 @@
 // How a command reaches the application that holds a log's lock. The application's console leaves its address and a token in the log's
 // directory, in a file that only its own user can read.
 
+import { randomUUID } from 'node:crypto'
 import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import path from 'node:path'
@@ -50,9 +51,14 @@ async function updateNote(file: string): Promise<void> {
   const notes = [...live.keys()].filter((note) => live.get(note) === file)
   const note = notes.findLast(({ readOnly }) => !readOnly) ?? notes.at(-1)
   if (note === undefined) return rm(file, { force: true })
-  await rm(`${file}.tmp`, { force: true })
-  await writeFile(`${file}.tmp`, JSON.stringify(note), { mode: 0o600, flag: 'wx' })
-  await rename(`${file}.tmp`, file)
+  // The processes of a shared log may do this at the same time.
+  const unfinished = `${file}.${randomUUID()}.tmp`
+  try {
+    await writeFile(unfinished, JSON.stringify(note), { mode: 0o600, flag: 'wx' })
+    await rename(unfinished, file)
+  } finally {
+    await rm(unfinished, { force: true })
+  }
 }
 
 /** Returns an id that distinguishes a log's directory from a copy of it or a restored version. */

@@ -1,7 +1,8 @@
 // The application side of an embedded listener: starts the listener thread, and runs the application's hooks on its behalf.
 
 import { existsSync } from 'node:fs'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus, WalrusHandle } from '@walrus-log/actors'
+import type { Ownership } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {
   decodeError,
@@ -14,7 +15,8 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { DENIED, type FromListener, HOOK_FAILED, type ListenerData, PERMITTED, type ToListener } from './messages.js'
-import { checkKafkaOptions, type Hooks, type KafkaEvent, type KafkaOptions } from './options.js'
+import { checkKafkaOptions, type Hooks, type KafkaEvent, type KafkaOptions, type ListenerSettings } from './options.js'
+import { listenInOwner } from './shared-listener.js'
 
 /** A port that serves a log to Kafka clients. It keeps the process alive until the listener or its log is closed. */
 export interface KafkaListener {
@@ -31,7 +33,7 @@ export interface KafkaListener {
 /**
  * Serves an embedded log to Kafka clients from a dedicated thread, and opens all of the log's topics. Rejects with `READ_ONLY`, or with
  * `INVALID_ARGUMENT` if an option is invalid, the port cannot be bound, the log already has a listener, or it did not come from
- * `Walrus.open`.
+ * `Walrus.open`. On a shared log, several processes may call it with the same port. One of them then listens, and another takes over when it ends.
  */
 export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): Promise<KafkaListener> {
   if (typeof walrus?.handle !== 'function') {
@@ -39,7 +41,30 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'walrus' })
   }
   const { settings, hooks } = checkKafkaOptions(options)
-  const thread = startListener({ handle: walrus.handle(), settings })
+  const handle = walrus.handle()
+  const ownership = (walrus as { ownership?(user: string): Ownership | undefined }).ownership?.('listenKafka')
+  if (ownership === undefined) return listenOn(handle, settings, hooks)
+  const { close, ...address } = await listenInOwner(ownership, settings, {
+    listen: (files, signal) => listenOn(files, settings, hooks, signal),
+    onError: (error) => report(hooks, { type: 'error', error }),
+  })
+  return { address: addressOf(address), port: settings.port, close, [Symbol.asyncDispose]: close }
+}
+
+const addressOf = ({ host, port }: { host: string; port: number }): string =>
+  host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+
+/** `signal` terminates the listener's thread. */
+async function listenOn(
+  handle: WalrusHandle,
+  settings: ListenerSettings,
+  hooks: Hooks,
+  signal?: AbortSignal,
+): Promise<KafkaListener> {
+  const thread = startListener({ handle, settings })
+  const terminate = (): void => void thread.terminate()
+  signal?.addEventListener('abort', terminate)
+  void thread.ended.then(() => signal?.removeEventListener('abort', terminate))
   thread.ref()
   let listening: { host: string; port: number; bound: number } | undefined
   let failure: unknown
@@ -55,19 +80,13 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
   const end = await Promise.race([started, thread.ended])
   if (listening === undefined) throw failure ?? threadNotStarted(end?.error)
   const ended = thread.ended.then(({ error }) => {
-    if (error !== undefined) report(hooks, { type: 'failed', error })
+    if (error !== undefined && !signal?.aborted) report(hooks, { type: 'failed', error })
   })
   const close = (): Promise<void> => {
     thread.postMessage({ type: 'close' } satisfies ToListener)
     return ended
   }
-  const { host, port } = listening
-  return {
-    address: host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`,
-    port: listening.bound,
-    close,
-    [Symbol.asyncDispose]: close,
-  }
+  return { address: addressOf(listening), port: listening.bound, close, [Symbol.asyncDispose]: close }
 }
 
 function startListener(data: ListenerData): StartedThread {

@@ -1,6 +1,5 @@
 // The thread of an embedded listener. It owns the sockets and runs the handlers, so a busy application does not delay clients.
 
-import { hostname } from 'node:os'
 import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'
 import { THREAD_STOPPED, threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { encodeError, isError, PoolGauges, systemErrorCode, WalrusError } from '@walrus-log/core'
@@ -9,7 +8,7 @@ import { KafkaServer, listen } from '../server/index.js'
 import { EmbeddedBackend } from './embedded-backend.js'
 import { openGroupStore } from './embedded-group-store.js'
 import type { FromListener, ListenerData, ToListener } from './messages.js'
-import type { ListenerSettings } from './options.js'
+import { advertised, type ListenerSettings } from './options.js'
 import { RemoteHooks } from './remote-hooks.js'
 
 const port = threadPort()
@@ -46,8 +45,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   })
   opened.push(log.reportPools(pools), listening)
   const bound = listening.address
-  const host = settings.advertise?.host ?? (['0.0.0.0', '::'].includes(bound.host) ? hostname() : bound.host)
-  const advertisedPort = settings.advertise?.port ?? bound.port
+  const { host, port: advertisedPort } = advertised(settings, bound)
   backend.advertise(host, advertisedPort)
   post({ type: 'listening', host, port: advertisedPort, bound: bound.port })
   const closeRequested = new Promise<void>((resolve) => {

@@ -1,3 +1,4 @@
+import { hostname } from 'node:os'
 import type { TlsOptions } from 'node:tls'
 import * as z from '@walrus-log/actors/internal/runtime/schema.js'
 import { checkOptions, PARTITIONS_MAX } from '@walrus-log/core'
@@ -117,6 +118,15 @@ export function checkKafkaOptions(options: KafkaOptions): { settings: ListenerSe
     authorizes: hooks.authorize !== undefined,
   }
   return { settings, hooks }
+}
+
+/** The address that clients are told, if the listener is bound to `bound`. */
+export function advertised(
+  { advertise }: ListenerSettings,
+  bound: { host: string; port: number },
+): { host: string; port: number } {
+  const host = advertise?.host ?? (['0.0.0.0', '::'].includes(bound.host) ? hostname() : bound.host)
+  return { host, port: advertise?.port ?? bound.port }
 }
 
 function parseAddress(text: string): ListenerSettings['advertise'] {

@@ -21,6 +21,7 @@ import {
   RESERVE_FILE,
   readWholeFile,
   replayWal,
+  SHARED_FOLDER,
   STORE_NOTE,
   WATERMARKS_FILE,
   WalrusError,
@@ -319,7 +320,7 @@ class TakeOver {
     fs.makeDirectory(target)
     writeStoreNote(fs, target, { ...place, epoch: 0, isStale: true })
     const stays = (name: string): boolean =>
-      [LOCK_FILE, STORE_NOTE, 'lost+found'].includes(name) || name.startsWith(ASIDE_PREFIX)
+      [LOCK_FILE, SHARED_FOLDER, STORE_NOTE, 'lost+found'].includes(name) || name.startsWith(ASIDE_PREFIX)
     for (const name of fs.list(directory))
       if (!stays(name)) fs.rename(path.join(directory, name), path.join(target, name))
     fs.syncDirectory(target)

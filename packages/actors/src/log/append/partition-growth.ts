@@ -40,7 +40,7 @@ export class PartitionGrowth {
   /** Returns the number of partitions that the producer may write to now. */
   take(): number {
     const partitions = currentPartitions(this.#client.memory, this.#topic)
-    const name = this.#client.isForwarded ? this.#name : undefined
+    const name = this.#client.isInCluster ? this.#name : undefined
     const opened = name?.require().lastSequences.length ?? partitions.length
     if (opened >= partitions.length) this.#last = lastOf(this.#client.memory, partitions)
     else void this.#resume(name!)

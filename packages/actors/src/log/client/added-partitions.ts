@@ -25,12 +25,12 @@ export function currentPartitions(memory: SharedMemory, place: TopicPlace): Part
   let { next } = lastOf(memory, place.partitions)
   if (next === undefined) return place.partitions
   const partitions = [...place.partitions]
-  const { directory: first, skip } = partitions[0]
+  const { directory: first, skip, createdMs } = partitions[0]
   for (; next !== undefined; next = lastOf(memory, partitions).next) {
     const partition = partitions.length
     // A cluster's partitions have no directory.
     const directory = first && path.join(path.dirname(first), String(partition))
-    partitions.push({ partition, ...next, directory, skip })
+    partitions.push({ partition, ...next, directory, skip, ...(createdMs !== undefined && { createdMs }) })
   }
   const { initialPartitions = place.partitions.length } = place.config
   place.config = { ...place.config, partitions: partitions.length, initialPartitions }

@@ -12,6 +12,8 @@ import {
   CLIENT_STATE_AT,
   CLIENTS_MAX,
   clientAt,
+  FORWARDED_TO_CLUSTER,
+  FORWARDED_TO_OWNER,
   HEADER_FORWARDED_AT,
   HEADER_READ_ONLY_AT,
   WRITER_ATTENTION_AT,
@@ -108,9 +110,19 @@ export class LogClient {
     return this.memory.words[HEADER_READ_ONLY_AT] === 1
   }
 
-  /** Whether the log is remote, such as in a cluster. */
+  /** Whether appends and calls go through a forwarding thread, because the log is in a cluster or shared. */
   get isForwarded(): boolean {
-    return this.memory.words[HEADER_FORWARDED_AT] === 1
+    return this.memory.words[HEADER_FORWARDED_AT] !== 0
+  }
+
+  /** Whether the log's files are on other hosts. */
+  get isInCluster(): boolean {
+    return this.memory.words[HEADER_FORWARDED_AT] === FORWARDED_TO_CLUSTER
+  }
+
+  /** Whether the log was opened with `shared`. */
+  get isShared(): boolean {
+    return this.memory.words[HEADER_FORWARDED_AT] === FORWARDED_TO_OWNER
   }
 
   /** Whether a call may wait for a cluster or an object store. A read-only log may be in a bucket. */

@@ -1,13 +1,11 @@
 import type { Divergence, TopicConfig } from '@walrus-log/core'
+import type { PartitionFiles } from '../shared/segment-readers.js'
 
 /** The location of an open partition: its slot in shared memory, its writer and its directory. */
-export interface PartitionPlace {
+export interface PartitionPlace extends PartitionFiles {
   partition: number
   slot: number
   writer: number
-  directory: string
-  /** Whether readers report damage as gaps, which they do if the log was opened with `recovery: 'skip'`. */
-  skip: boolean
   /** The points at which the partition may have lost records, with their Kafka leader epochs. Set only if this process writes the log. */
   divergences?: readonly Divergence[]
 }

@@ -7,16 +7,17 @@ import {
   stampBatch,
   systemErrorCode,
   TimeLimit,
+  type Timer,
   type WalrusError,
 } from '@walrus-log/core'
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { encodeDenial, encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
+import { encodeDenial, encodeOwnerTimeout, encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
 import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
 import { lanePlace, type WriterLane } from '../lanes/writer-lane.js'
-import type { Destination, DistantPartition } from '../shared/destination.js'
+import type { Destination, DistantPartition, PartitionEnds } from '../shared/destination.js'
 import type { Machine } from '../shared/machine.js'
 import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
 
@@ -42,7 +43,10 @@ interface SentBatch {
 export interface ForwardedLaneOptions {
   memory: SharedMemory
   lane: WriterLane
-  destination: Pick<Destination, 'append' | 'timeoutMs' | 'missing' | 'meetsOtherCluster'>
+  destination: Pick<
+    Destination,
+    'append' | 'timeoutMs' | 'missing' | 'meetsOtherCluster' | 'ownerPid' | 'whenConnected'
+  >
   place: DistantPartition
   denials: SharedDenials
   machine: Pick<Machine, 'nowMs' | 'after'>
@@ -50,6 +54,8 @@ export interface ForwardedLaneOptions {
   isResumed: boolean
   /** All records below this offset are acknowledged. Called before any producer is notified. */
   onAcknowledged: (offset: number) => void
+  /** See `ProducedBatch.onEnds`. */
+  onEnds?: (ends: PartitionEnds) => void
   /** Called when no batch is in flight any more. */
   onIdle: () => void
 }
@@ -70,6 +76,8 @@ export class ForwardedLane {
   #bytes = 0
   #retries = 0
   #isPausing = false
+  /** Set during the pause before a resend. */
+  #backoff: Timer | undefined
   #doubts: { attempts: number }[] = []
   /** The timeout of the batch at the head of the lane. */
   readonly #limit: TimeLimit
@@ -121,12 +129,17 @@ export class ForwardedLane {
     sent.push(batch)
     this.#bytes += batch.bytes
     stampBatch(region, at, UNSTAMPED)
-    const produced = { batch: region.view(at, batch.bytes), isFirst: batch.isFirst, onProgress: this.#progressed }
     if (this.#doubts.length === 0) this.#limit.restart(this.#options.machine.nowMs())
     this.#doubts[sent.length - 1] ??= { attempts: 0 }
     const doubt = this.#doubts[sent.length - 1]
-    doubt.attempts++
-    const { destination, place } = this.#options
+    const { destination, place, onEnds } = this.#options
+    const produced = {
+      batch: region.view(at, batch.bytes),
+      isFirst: batch.isFirst,
+      isResent: doubt.attempts++ > 0,
+      onEnds,
+      onProgress: this.#progressed,
+    }
     this.#scheduleTimeoutCheck()
     destination.append(place, produced).then(
       (offset) => {
@@ -168,14 +181,20 @@ export class ForwardedLane {
     this.#bytes = 0
     this.#isPausing = true
     this.#limit.attemptFailed()
-    this.#options.machine.after(backoffMs(this.#retries, RETRY_MS_MIN, RETRY_MS_MAX), () => {
-      this.#isPausing = false
-      // Meanwhile the batches may have timed out, and the lane may have been released.
-      if (!this.lane.isAlive) return
-      this.#ahead = this.#fromHead()
-      this.send()
-    })
+    this.#backoff = this.#options.machine.after(backoffMs(this.#retries, RETRY_MS_MIN, RETRY_MS_MAX), this.#endBackoff)
+    this.#options.destination.whenConnected?.(this.#endBackoff)
     this.#retries++
+  }
+
+  readonly #endBackoff = (): void => {
+    if (this.#backoff === undefined) return
+    this.#backoff.cancel()
+    this.#backoff = undefined
+    this.#isPausing = false
+    // Meanwhile the batches may have timed out, and the lane may have been released.
+    if (!this.lane.isAlive) return
+    this.#ahead = this.#fromHead()
+    this.send()
   }
 
   #settle(batch: SentBatch, outcome: number): void {
@@ -217,6 +236,9 @@ export class ForwardedLane {
     if (leftMs > 0) return this.#scheduleTimeoutCheck()
     // Wait briefly for the attempt in flight: if it is rejected, the batch is known not to be stored.
     if (!this.#isPausing && leftMs > -LAST_ANSWER_MS) return this.#scheduleTimeoutCheck()
+    const pid = destination.ownerPid?.()
+    if (pid !== undefined)
+      return this.#failAll(encodeOwnerTimeout('unanswered', pid), encodeOwnerTimeout('untaken', pid))
     const missing = destination.missing()
     this.#failAll(
       encodeTimeout('unanswered', missing, destination.meetsOtherCluster),

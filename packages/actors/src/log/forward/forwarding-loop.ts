@@ -150,7 +150,7 @@ export class ForwardingLoop {
     alterTopic: (...args) => this.#options.destination.alterTopic(...args),
     awaitGrowth: () => this.#growth.next(),
     resumeProducer: (...args) => this.#options.destination.resumeProducer(...args),
-    openProducer: (name, partitions) => this.#options.destination.openProducer(name, partitions),
+    openProducer: (...args) => this.#options.destination.openProducer(...args),
     attend: (member) => this.#heartbeat(member),
     leave: (id) => this.#options.destination.leave(id),
     groups: (topic) => this.#options.destination.groups(topic),
@@ -169,7 +169,8 @@ export class ForwardingLoop {
     changeGroup: (change) => this.#options.destination.changeGroup(change),
     clusterState: () => this.#options.destination.clusterState?.(),
     backupTask: () => this.#options.destination.backupTask(),
-    shortenCursors: () => this.#options.destination.shortenCursors(),
+    shortenCursors: (isLong) => this.#options.destination.shortenCursors(isLong),
+    shared: (name, args) => (this.#options.destination.shared![name] as (...args: unknown[]) => unknown)(...args),
   }
 
   /** Starts the loop. `resume` lists the partitions of a thread that died; the batches in their lanes are resent. */
@@ -248,6 +249,7 @@ export class ForwardingLoop {
         if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
           this.#ends(partition, 0).catch(() => {})
       },
+      onEnds: (ends) => this.#moveEnds(partition, ends),
       onIdle: () => this.#onIdle?.(),
     })
     this.#lanes.set(id, forwarded)
@@ -303,16 +305,18 @@ export class ForwardingLoop {
     return shared.firstOffset
   }
 
-  #acknowledged({ shared, waiting }: OpenPartition, offset: number): void {
-    if (offset <= shared.durableOffset) return
-    shared.moveDurable({ baseOffset: 0, position: 0, offset })
+  #acknowledged({ shared, waiting }: OpenPartition, offset: number, baseOffset = 0, position = 0): void {
+    const known = shared.durableOffset
+    // The position moves by itself when a segment is rolled.
+    if (offset > known || (offset === known && position > 0)) shared.moveDurable({ baseOffset, position, offset })
+    if (offset <= known) return
     wakeAll(waiting)
     shared.signal()
   }
 
-  #moveEnds(partition: OpenPartition, { first, next }: PartitionEnds): void {
+  #moveEnds(partition: OpenPartition, { first, next, baseOffset, position }: PartitionEnds): void {
     // Move the end first, so that no reader sees a first offset beyond the end.
-    this.#acknowledged(partition, next)
+    this.#acknowledged(partition, next, baseOffset, position)
     if (partition.shared.raiseFirstOffset(first)) partition.shared.signal()
   }
 
@@ -461,8 +465,13 @@ export class ForwardingLoop {
     }
     this.#isClosed = true
     this.#bell.close()
-    // Resolve only after the reply to this call has been sent.
-    this.#options.machine.after(0, this.#resolveStopped)
+    const { destination, machine } = this.#options
+    try {
+      if (destination.finish !== undefined) await destination.finish()
+    } finally {
+      // Resolve only after the reply to this call has been sent.
+      machine.after(0, this.#resolveStopped)
+    }
   }
 }
 

@@ -7,6 +7,7 @@ import type { FillReply } from '../pool/tasks.js'
 import type { SentClusterState } from '../shared/cluster-state.js'
 import type { Destination, PartitionEnds } from '../shared/destination.js'
 import type { DestinationPlace } from '../shared/options.js'
+import type { SharedCalls } from '../shared/sharing.js'
 import type { AssignedPartition } from '../write/messages.js'
 
 /** A partition that is assigned to the forwarding thread. */
@@ -57,6 +58,7 @@ export interface ForwardingCalls
   sizeOf(slot: number): PartitionSize
   purged(slot: number): number
   cleaned(slot: number): number
+  shared(name: keyof SharedCalls, args: unknown[]): unknown
 }
 
 export interface ForwardingThreadData {

@@ -3,6 +3,7 @@ import {
   type History,
   inOrder,
   maxOf,
+  type PartitionSize,
   type Remote,
   systemErrorCode,
   type TopicConfig,
@@ -11,13 +12,14 @@ import {
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
 import {
+  FORWARDED_TO_CLUSTER,
   HEADER_FORWARDED_AT,
   HEADER_STATE_AT,
   PARTITIONS_OPEN_MAX,
   STATE_CLOSED,
   STATE_CLOSING,
 } from '../../runtime/memory/layout.js'
-import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   FetchRequest,
@@ -36,12 +38,14 @@ import { ClusterGroups } from '../groups/coordinator/cluster-groups.js'
 import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { trimTopic } from '../maintenance/trimmable.js'
-import type { FillReply } from '../pool/tasks.js'
+import type { ReaderPool } from '../pool/reader-pool.js'
+import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { PartitionEnds } from '../shared/destination.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, LogEvent } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
 import { type PendingQuery, SCHEDULE_REMEDY, type ScheduleReply, type ScheduleRequest } from '../shared/schedule.js'
+import type { PartitionFiles } from '../shared/segment-readers.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 import { notOnCluster } from '../shared/store-options.js'
@@ -75,7 +79,7 @@ const SWEEP_PARTITIONS_MIN = 64
 
 /**
  * The host of a log that is stored in a cluster. It uses the same shared memory as a local log, but replaces the segment writer with a
- * thread that forwards appends and fetches records for readers.
+ * thread that forwards appends and fetches records for readers. `SharedHost` extends it.
  */
 export class ForwardingHost implements LogHost {
   readonly directory: string
@@ -102,7 +106,7 @@ export class ForwardingHost implements LogHost {
     this.memory = memory
     this.#slots = new PartitionSlots(memory)
     this.#onEvent = (event) => onEvent && notifyUser(onEvent, event)
-    memory.words[HEADER_FORWARDED_AT] = 1
+    memory.words[HEADER_FORWARDED_AT] = FORWARDED_TO_CLUSTER
     this.#writer = new SupervisedWriter<ForwardedPartition>({
       memory,
       writer: WRITER,
@@ -134,8 +138,45 @@ export class ForwardingHost implements LogHost {
 
   async openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
     requireNotReserved(name)
-    requireNoStoreDurability(request)
+    this.checkRequest(request)
     return this.#openTopic(name, request, create)
+  }
+
+  protected checkRequest({ durability }: TopicRequest): void {
+    if (durability === 'store') throw notOnCluster("durability 'store'", 'durability')
+  }
+
+  /** Where readers find a partition's files. A cluster's client has none. */
+  protected filesOf(_config: TopicConfig, _partition: number): PartitionFiles {
+    return { directory: '', skip: false }
+  }
+
+  /** Called when a topic has been opened, altered or given partitions. */
+  protected onConfigured(_place: TopicPlace): void {}
+
+  protected sizeOf({ slot }: PartitionPlace, _acknowledged: Point): Promise<PartitionSize> {
+    return this.#calls.sizeOf(slot)
+  }
+
+  /** A call that `keepsAlive` keeps the process alive until it is answered. */
+  protected calls(keepsAlive: boolean): Remote<ForwardingCalls> {
+    return this.#writer.asking<ForwardingCalls>({ keepsAlive })
+  }
+
+  /** Adopts the current settings of the open topics among `names`, or of all, and closes those that were deleted. */
+  protected async catchUp(names: Iterable<string> = this.#topics.keys()): Promise<void> {
+    const catchUp = async (name: string): Promise<void> => {
+      const place = this.#topics.get(name)
+      if (place === undefined || name === CURSOR_TOPIC) return
+      const opened = await this.#calls.openTopic(name, {}, false).catch((error) => {
+        if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
+      })
+      if (opened?.config.createdMs === place.config.createdMs)
+        await this.#reconfigure(place, opened.config, opened.ends)
+      else await this.#drop(name)
+    }
+    // After a failure, the topic's next read or write finds out what has changed.
+    await Promise.allSettled([...names].map((name) => this.#change(name, () => catchUp(name))))
   }
 
   #openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
@@ -149,6 +190,7 @@ export class ForwardingHost implements LogHost {
       this.#slots.requireRoom(name, ends.length)
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
+      this.onConfigured(place)
       // The loop ends when the forwarding thread does. That thread reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
       return place
@@ -157,7 +199,7 @@ export class ForwardingHost implements LogHost {
   }
 
   async alterTopic(slot: TopicSlot, request: TopicRequest): Promise<TopicConfig> {
-    requireNoStoreDurability(request)
+    this.checkRequest(request)
     return this.#change(slot.topic, async () => {
       const place = this.#require(slot)
       const config = await this.#calls.alterTopic(slot.topic, request, place.config.createdMs)
@@ -168,6 +210,7 @@ export class ForwardingHost implements LogHost {
   async #reconfigure(place: TopicPlace, config: TopicConfig, ends: readonly PartitionEnds[]): Promise<TopicPlace> {
     await this.#grow(config.name, config.createdMs, config.partitions, ends)
     place.config = { ...place.config, ...config, partitions: place.partitions.length }
+    this.onConfigured(place)
     return place
   }
 
@@ -195,20 +238,22 @@ export class ForwardingHost implements LogHost {
       if (this.#topics.get(name) !== place) await this.#closePartitions(added)
       else if (added.length > 0) {
         publishPartitions(this.memory, place, added)
+        this.onConfigured(place)
         this.groups.topicGrown(place)
       }
     })
   }
 
-  async #open(config: TopicConfig, partition: number, { first, next }: PartitionEnds): Promise<PartitionPlace> {
+  async #open(config: TopicConfig, partition: number, ends: PartitionEnds): Promise<PartitionPlace> {
+    const { first, next, baseOffset = 0, position = 0 } = ends
     const slot = this.#slots.take(config.name)
     const shared = new SharedPartition(this.memory, slot)
     shared.setFirstOffset(first)
-    shared.moveDurable({ baseOffset: 0, position: 0, offset: next })
+    shared.moveDurable({ baseOffset, position, offset: next })
     const { name: topic, createdMs, durability } = config
     const isFixed = topic === CURSOR_TOPIC || Boolean(config.owner)
     await this.#writer.open({ slot, topic, createdMs, partition, durability, isFixed })
-    return { partition, slot, writer: WRITER, directory: '', skip: false }
+    return { partition, slot, writer: WRITER, ...this.filesOf(config, partition) }
   }
 
   topics(wanted?: string): Promise<TopicConfig[]> {
@@ -234,7 +279,11 @@ export class ForwardingHost implements LogHost {
       const added = await this.#calls.resumeProducer(name, resumed.epoch, remote.slice(resumed.from))
       return { ...added, lastSequences: [...Array(resumed.from).fill(-1), ...added.lastSequences] }
     }
-    const opened = await this.#calls.openProducer(name, partition === null ? remote : [remote[partition]])
+    const opened = await this.#calls.openProducer(
+      name,
+      partition === null ? remote : [remote[partition]],
+      partition === null,
+    )
     // The previous producer with this name is now fenced. Refresh, so that its successor sees all of its records.
     if (partition !== null) {
       await this.#calls.refresh([partitions[partition].slot])
@@ -271,13 +320,16 @@ export class ForwardingHost implements LogHost {
   backupTask = () => this.#calls.backupTask()
 
   // This process has no segment files to read.
-  fill = (): Promise<never> => refuse('its files')
-  async ahead(): Promise<boolean> {
+  fill(_request: FillRequest): Promise<FillReply> {
+    return refuse('its files')
+  }
+
+  async ahead(_request: AheadRequest): Promise<boolean> {
     return false
   }
 
   cursorLog = () => this.groups.cursorLog()
-  compactCursors = () => this.groups.compactCursors()
+  compactCursors = (isLong?: boolean) => this.groups.compactCursors(isLong)
   joinGroup = (request: JoinRequest) => this.groups.joinGroup(request)
   groupShare = (membership: Membership) => this.groups.groupShare(membership)
   isAssigned = (membership: Membership) => this.groups.isAssigned(membership)
@@ -295,7 +347,7 @@ export class ForwardingHost implements LogHost {
       this.groups.stats(place),
       this.#calls.scheduledCount(slot.topic, place.config.createdMs),
     ])
-    const stats = await topicStatsOf(this.memory, place, groups, (partition) => this.#calls.sizeOf(partition.slot))
+    const stats = await topicStatsOf(this.memory, place, groups, (partition, end) => this.sizeOf(partition, end))
     return scheduled === null ? stats : { ...stats, scheduled }
   }
 
@@ -403,10 +455,10 @@ export class ForwardingHost implements LogHost {
     return readStats(this.memory, [this.#writer])
   }
 
-  async inspect(): Promise<InspectedLog> {
+  async inspect(pool?: ReaderPool): Promise<InspectedLog> {
     // Ignore an unreachable cluster here. The calls that depend on the cluster report the error.
     const groups = await this.groups.lags().catch(() => [])
-    return inspectLog(undefined, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups)
+    return inspectLog(pool, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups)
   }
 
   close(): Promise<void> {
@@ -432,10 +484,6 @@ export class ForwardingHost implements LogHost {
     if (!this.memory.isOpen) return Promise.reject(closedError())
     return this.#changes.run(topic, action, identity)
   }
-}
-
-function requireNoStoreDurability({ durability }: TopicRequest): void {
-  if (durability === 'store') throw notOnCluster("durability 'store'", 'durability')
 }
 
 async function refuse(what: string): Promise<never> {

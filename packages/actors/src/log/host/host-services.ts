@@ -22,6 +22,8 @@ export interface HostServices {
   /** The namespace's directory. */
   directory: string
   pool: ReaderPool
+  /** Whether clients can outlive this host, as in a shared log. */
+  hasRemoteClients: boolean
   placeOf(topic: string): Promise<TopicPlace> | undefined
   /** Opens a topic once the `require` check has passed. No other change of the topic can run in between. */
   open(topic: string, request: TopicRequest, require?: () => Promise<void>): Promise<TopicPlace>

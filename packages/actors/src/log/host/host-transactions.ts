@@ -65,7 +65,7 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
   const { memory, control } = host.client
   return {
     clock: { ...thisClock, nowMs: thisMachine.nowMs, randomBytes },
-    hasRemoteClients: false,
+    hasRemoteClients: host.hasRemoteClients,
     pools: poolsOf(memory),
     openStaging: () => openStaging(host, writers),
     async allowCopies() {

@@ -5,6 +5,7 @@ import {
   type CursorEntry,
   changedTopicConfig,
   type DirectoryLock,
+  type Durability,
   type History,
   isDeepEqual,
   isIncomplete,
@@ -66,7 +67,7 @@ import { openProducers, type ProducerHost } from './open-producers.js'
 import { ProducerOpenings } from './producer-openings.js'
 import { publishedWriters, StatsPublisher } from './published-stats.js'
 import { directoryOf, hasStore, type LogLocation } from './store-opening.js'
-import { TopicFeed } from './topic-feed.js'
+import { FOREIGN_PRODUCERS, TopicFeed } from './topic-feed.js'
 import { TopicHistories } from './topic-histories.js'
 import { sizeByFiles, topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
@@ -141,6 +142,10 @@ export class Host implements LogHost, GroupHost {
       placeOf: (topic) => this.placeOf(topic),
       register: (topic, openings) =>
         pool.store.openProducers(topic, openings).finally(() => store?.notify({ type: 'topic', topic })),
+      noteEvictions:
+        options.owned &&
+        ((topic, results) =>
+          pool.store.noteEvictions(topic, results).finally(() => store?.notify({ type: 'topic', topic }))),
     }
     this.#producers = new ProducerOpenings(
       (topic, action) => this.change(topic, action),
@@ -193,7 +198,7 @@ export class Host implements LogHost, GroupHost {
       // Check before locking, so that a directory in use by a node gives a specific error instead of `LOCKED`. Check again afterwards,
       // because a node may have started meanwhile.
       requireNoNodeFolder(fs, directory)
-      lock = await waitForLock(directory, options.lockWaitMs)
+      lock = options.owned?.lock ?? (await waitForLock(directory, options.lockWaitMs))
       requireNoNodeFolder(fs, directory)
       await pool.store.requireWhole(hasStore(location))
       if (isIncomplete(fs, directory)) {
@@ -229,6 +234,7 @@ export class Host implements LogHost, GroupHost {
       client,
       directory: this.directory,
       pool: this.#pool,
+      hasRemoteClients: this.#options.owned !== undefined,
       placeOf: (topic) => this.placeOf(topic),
       open: (topic, request, require) =>
         this.change(topic, async () => {
@@ -283,7 +289,8 @@ export class Host implements LogHost, GroupHost {
     this.#store?.beforeExit(this.stats().records)
   }
 
-  async openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
+  /** `durability` replaces the log's default, if the topic is created. */
+  async openTopic(name: string, request: TopicRequest, create = true, durability?: Durability): Promise<TopicPlace> {
     requireNotReserved(name)
     // After a crash, the topic may lack records of committed transactions.
     const recovering = this.#topics.get(name)?.wasRequested ? undefined : this.groups.transactionsApplied(name)
@@ -291,11 +298,11 @@ export class Host implements LogHost, GroupHost {
     const open = async (): Promise<TopicPlace> => {
       // Throws `UNKNOWN_TOPIC` if the topic is missing. The topic cannot be deleted after this check, because changes run one at a time.
       if (!create) await this.#pool.store.topic(name)
-      const place = await this.#openTopic(name, request)
+      const place = await this.#openTopic(name, request, durability)
       this.#topics.get(name)!.wasRequested = true
       return this.#feed.opened(place)
     }
-    return this.change(name, open, { request, create })
+    return this.change(name, open, { request, create, durability })
   }
 
   followTopics = () => this.#feed.followTopics()
@@ -350,11 +357,12 @@ export class Host implements LogHost, GroupHost {
       this.groups.topicGrown(place)
     }
     this.#watch(place)
+    if (!isDeepEqual(config, known)) this.#options.owned?.onTopicChanged(config.name)
     await this.#whenStored(place)
   }
 
-  async #openTopic(name: string, request: TopicRequest): Promise<TopicPlace> {
-    const { config, registry, isNew } = await this.#settleSettings(name, request)
+  async #openTopic(name: string, request: TopicRequest, durability = this.#options.durability): Promise<TopicPlace> {
+    const { config, registry, isNew } = await this.#settleSettings(name, request, durability)
     const open = await this.placeOf(name)
     if (open !== undefined) {
       await this.#reconfigure(open, { config, registry })
@@ -370,14 +378,14 @@ export class Host implements LogHost, GroupHost {
   }
 
   /** Creates or updates the topic's settings, and returns those that apply on this host. */
-  async #settleSettings(name: string, request: TopicRequest): Promise<OpenedFiles> {
+  async #settleSettings(name: string, request: TopicRequest, durability: Durability): Promise<OpenedFiles> {
     const store = this.#store
     if (store === undefined) requireNoStoreSettings(request)
     if (this.memory.isFenced) {
       const known = (await this.#pool.store.topics()).find((config) => config.name === name)
       if (known === undefined || !isDeepEqual(changedTopicConfig(known, request), known)) throw storeFencedError()
     }
-    const defaults = { durability: this.#options.durability, segmentBytes: store && STORE_SEGMENT_BYTES }
+    const defaults = { durability, segmentBytes: store && STORE_SEGMENT_BYTES }
     const before = store && (await this.#pool.store.topic(name).catch(() => undefined))
     const { config, ...files } = await this.#pool.store.openTopic(name, request, defaults)
     if (store?.effective(config).durability === 'store' && !isDeepEqual(config, before)) this.#unconfirmed.add(name)
@@ -435,6 +443,11 @@ export class Host implements LogHost, GroupHost {
   async topics(): Promise<TopicConfig[]> {
     const topics = await this.#pool.store.topics()
     return topics.filter(({ name }) => !isInternalTopic(name))
+  }
+
+  /** The stored settings of a topic, which need not be open. */
+  settingsOf(name: string): Promise<TopicConfig> {
+    return this.#pool.store.topic(name)
   }
 
   get fileSystem(): string | undefined {
@@ -496,10 +509,21 @@ export class Host implements LogHost, GroupHost {
 
   async topicStats(topic: TopicSlot): Promise<TopicStats> {
     const place = await this.#require(topic)
-    this.maintenance.queueRuns(place.partitions)
-    const scheduled = await this.#schedule.count(place.config)
+    const scheduled = await this.beginStats(place)
     const stats = await topicStatsOf(this.memory, place, await this.groups.stats(place), sizeByFiles(this.#pool))
     return scheduled === undefined ? stats : { ...stats, scheduled }
+  }
+
+  /** Queues the topic's maintenance, and counts its scheduled records. Resolves to undefined if the log never had any. */
+  async beginStats(place: TopicPlace): Promise<number | undefined> {
+    this.maintenance.queueRuns(place.partitions)
+    return this.#schedule.count(place.config)
+  }
+
+  /** Makes sure that recovery rebuilds the sequences of the producers of other processes, so that no resent batch is stored twice. */
+  async recoverForeignProducers({ config: { name: topic }, partitions }: TopicPlace): Promise<void> {
+    if (partitions.every((place) => this.#partitions.recoversProducers(place))) return
+    await this.#openProducer({ topic, slot: partitions[0].slot, name: FOREIGN_PRODUCERS, partition: null }, false)
   }
 
   scheduledRecords(query: PendingQuery): Promise<PendingReply> {
@@ -511,17 +535,20 @@ export class Host implements LogHost, GroupHost {
     return this.#schedule.handle(request)
   }
 
-  async deleteTopic(name: string): Promise<void> {
+  /** With `createdMs`, spares a later topic of the same name. */
+  async deleteTopic(name: string, createdMs?: number): Promise<void> {
     requireNotReserved(name)
     const { durability } = await this.change(name, async () => {
       this.#requireUnfenced()
       const config = await this.#pool.store.topic(name)
+      if (config.createdMs !== (createdMs ?? config.createdMs)) throw deletedTopicError(name)
       const open = this.#topics.get(name)
       this.#topics.delete(name)
       if (open !== undefined) {
         const place = await open.place
         const { partitions } = place
         endReading(this.memory, partitions)
+        this.#options.owned?.onTopicChanged(name)
         await this.maintenance.unwatch(partitions.map(({ slot }) => slot))
         this.groups.topicDeleted(name)
         this.#histories.forget(place)

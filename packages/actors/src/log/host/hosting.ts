@@ -14,22 +14,18 @@ import type { StartWriter } from '../write/writer-threads.js'
 import { answerAttachedThreads } from './answer-threads.js'
 import { ForwardingHost } from './forwarding-host.js'
 import { Host } from './host.js'
-import type { LogHost } from './log-host.js'
+import type { HostedLog } from './log-host.js'
 import { ReadOnlyHost } from './read-only-host.js'
 import { directoryOf, hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
 import { warnOfFailures } from './unheard-events.js'
 
-export interface HostedLog {
-  client: LogClient
-  host: LogHost
-  store: OpenStore | undefined
-  /** Releases the resources that the host does not own. Call it once, after the host has closed. */
-  release(): Promise<void>
-}
-
 /** Opens the log at a path or URL, and answers attached threads from then on. */
 export async function hostLog(root: string, given: FilledLogOptions, early: EarlyThreads): Promise<HostedLog> {
   const options = { ...given, onEvent: given.onEvent ?? warnOfFailures(given.destination?.name ?? root) }
+  if (options.shared && !options.readOnly) {
+    const { hostSharedLog } = await loadPart(() => import('./shared-host.js'))
+    return hostSharedLog(root, options)
+  }
   const isLocal = options.destination === undefined
   if (!isLocal && options.store !== undefined) throw notOnCluster('option store', 'store')
   const location = isLocal ? await locateLog(root, options) : { root, options, scratch: undefined }

@@ -5,11 +5,11 @@ import { performance, sleep } from '../../runtime/timers.js'
 const LOCK_POLL_MS = 25
 
 /** Throws `LOCKED` if the directory is still locked after `waitMs`. */
-export async function waitForLock(directory: string, waitMs: number): Promise<DirectoryLock> {
+export async function waitForLock(directory: string, waitMs: number, lock = lockDirectory): Promise<DirectoryLock> {
   const untilMs = performance.now() + waitMs
   for (;;) {
     try {
-      return lockDirectory(directory)
+      return lock(directory)
     } catch (error) {
       const leftMs = untilMs - performance.now()
       if (leftMs <= 0 || !isWalrusError(error) || error.code !== 'LOCKED') throw error

@@ -1,7 +1,18 @@
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ControlCalls } from '../client/calls.js'
 import type { HostPlace } from '../client/group-messages.js'
+import type { LogClient } from '../client/log-client.js'
+import type { Ownership } from '../shared/sharing.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
+import type { OpenStore } from '../shared/store.js'
+
+export interface HostedLog {
+  client: LogClient
+  host: LogHost
+  store: OpenStore | undefined
+  /** Releases the resources that the host does not own. Call it once, after the host has closed. */
+  release(): Promise<void>
+}
 
 /** The implementation of an open log in the thread that opened it: writable, read-only or forwarding. */
 export interface LogHost extends ControlCalls {
@@ -19,6 +30,8 @@ export interface LogHost extends ControlCalls {
   finishTransactions?(): Promise<void> | undefined
   /** Called when the event loop has drained and the process is about to exit. */
   beforeExit?(): void
+  /** Only for a shared log. */
+  readonly ownership?: Ownership
   /** Stops all threads. */
   close(): Promise<void>
 }

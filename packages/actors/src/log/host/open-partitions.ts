@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { Durability, ProducerRegistry, TopicConfig, WatermarkPlaces } from '@walrus-log/core'
-import { pushAll } from '@walrus-log/core'
+import { lastOpenings, pushAll } from '@walrus-log/core'
 import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
@@ -10,7 +10,7 @@ import type { FilledLogOptions } from '../shared/options.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { LogNode, WalrusStats } from '../shared/stats.js'
 import { acknowledgeLastCommit } from '../write/last-acknowledgements.js'
-import type { PartitionAssignment, StateCalls } from '../write/messages.js'
+import type { OpenedInPartition, PartitionAssignment, StateCalls } from '../write/messages.js'
 import { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import type { HostStore } from './host-store.js'
@@ -64,7 +64,7 @@ export class OpenPartitions {
     const opening: Promise<PartitionPlace>[] = []
     const first = from === 0 ? undefined : this.#firstAssignment(config.name)
     for (let partition = from; partition < config.partitions; partition++)
-      opening.push(this.#open(config, partition, namedProducers(registry, partition, first), leaseEpochMin))
+      opening.push(this.#open(config, partition, this.#namedProducers(registry, partition, first), leaseEpochMin))
     const results = await Promise.allSettled(opening)
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined)
@@ -95,9 +95,19 @@ export class OpenPartitions {
     )
   }
 
-  /** Fences a producer's older epochs in one partition. Resolves to its last accepted sequence. */
-  openProducer({ writer, slot }: PartitionPlace, producerId: number, epoch: number, since: number): Promise<number> {
+  /** Fences a producer's older epochs in one partition. */
+  openProducer(
+    { writer, slot }: PartitionPlace,
+    producerId: number,
+    epoch: number,
+    since: number,
+  ): Promise<OpenedInPartition> {
     return this.#writers[writer].openProducer(slot, producerId, epoch, since)
+  }
+
+  /** Whether recovery will rebuild the partition's producer table. It does so only where a `producerId` has been opened. */
+  recoversProducers({ writer, slot }: PartitionPlace): boolean {
+    return this.#writers[writer].assignments.get(slot)?.producers !== undefined
   }
 
   get hasEvicted(): boolean {
@@ -171,6 +181,21 @@ export class OpenPartitions {
     return { partition, slot, writer: writer.writer, directory, skip: this.#options.recovery === 'skip' }
   }
 
+  /**
+   * Returns the producers for a partition's writer, or undefined if no named producer was ever opened in the partition. Only the producers of
+   * a shared log outlive the host, so any other topic opens without any. An added partition takes those of the topic's `first` partition.
+   */
+  #namedProducers(
+    registry: ProducerRegistry | undefined,
+    partition: number,
+    first: PartitionAssignment | undefined,
+  ): PartitionAssignment['producers'] {
+    const since = registry?.since[partition] ?? undefined
+    if (registry === undefined || since === undefined) return undefined
+    const isShared = this.#options.owned !== undefined
+    return { since, epochs: isShared ? lastOpenings(registry, partition) : new Map(first?.producers?.epochs) }
+  }
+
   #firstAssignment(name: string): PartitionAssignment | undefined {
     const all = this.#writers.flatMap(({ assignments }) => [...assignments.values()])
     return all.find(({ topic, partition }) => topic === name && partition === 0)
@@ -206,17 +231,4 @@ export function startSupervisedWriter(
     start,
     onEvent: options.onEvent ?? (() => {}),
   })
-}
-
-/**
- * Returns the producers for a partition's writer, or undefined if no named producer was ever opened in the partition. Producers do not
- * outlive the host, so a topic opens without any. An added partition takes those of the topic's `first` partition.
- */
-function namedProducers(
-  registry: ProducerRegistry | undefined,
-  partition: number,
-  first: PartitionAssignment | undefined,
-): PartitionAssignment['producers'] {
-  const since = registry?.since[partition] ?? undefined
-  return since === undefined ? undefined : { since, epochs: new Map(first?.producers?.epochs) }
 }

@@ -1,4 +1,4 @@
-import { decodeError, type ProducerOpening } from '@walrus-log/core'
+import { decodeError, mayHaveEvicted, type OpeningResult, type ProducerOpening } from '@walrus-log/core'
 import type { OpenedProducer, OpenProducerRequest } from '../client/calls.js'
 import type { TopicPlace } from '../client/place.js'
 import type { StoreCalls } from '../pool/store-calls.js'
@@ -11,6 +11,8 @@ export interface ProducerHost {
   placeOf(topic: string): Promise<TopicPlace> | undefined
   /** Durably increments the producers' epochs. */
   register(topic: string, openings: ProducerOpening[]): Promise<ReturnType<StoreCalls['openProducers']>>
+  /** Only in a shared log. See `noteEvictions`. */
+  noteEvictions?: ((topic: string, results: OpeningResult[]) => Promise<void>) | undefined
 }
 
 /** Opens idempotent producers of one topic. Must be called within a change of the topic. Returns a result or an error for each request. */
@@ -25,6 +27,7 @@ export async function openProducers(
   )
   const openings = requests.map(({ name: producer }, index) => ({
     name: producer,
+    outlivesHost: host.noteEvictions !== undefined,
     offsets: partitions.map((place) =>
       targets[index].includes(place) ? host.partitions.durable(place.slot).offset : null,
     ),
@@ -33,7 +36,8 @@ export async function openProducers(
   if (asked.length === 0) return requests.map(({ topic }) => deletedTopicError(topic))
   const { producers, registry } = await host.register(name, asked)
   const answers = producers[Symbol.iterator]()
-  return Promise.all(
+  const results: OpeningResult[] = []
+  const opened = await Promise.all(
     requests.map(async ({ topic }, index) => {
       if (targets[index].length === 0) return deletedTopicError(topic)
       const answer = answers.next().value!
@@ -42,10 +46,16 @@ export async function openProducers(
       const lastSequences = partitions.map(() => -1)
       const opening = targets[index].map(async (place) => {
         const since = registry.since[place.partition]!
-        lastSequences[place.partition] = await host.partitions.openProducer(place, id, epoch, since)
+        const { lastSequence, evicted } = await host.partitions.openProducer(place, id, epoch, since)
+        lastSequences[place.partition] = lastSequence
+        results.push({ partition: place.partition, id, isNew: lastSequence < 0 && epoch > 1, evicted })
       })
       await Promise.all(opening)
       return { id, epoch, lastSequences }
     }),
   )
+  const changes = results.filter(({ isNew, evicted }) => isNew || evicted.length > 0)
+  if (host.noteEvictions !== undefined && changes.length > 0 && mayHaveEvicted(registry))
+    await host.noteEvictions(name, changes)
+  return opened
 }

@@ -20,8 +20,8 @@ import type { ReaderPool } from '../pool/reader-pool.js'
 import { poolsOf } from '../shared/pools.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
-/** A placeholder `producerId` for Kafka producers. It is needed because recovery rebuilds a producer table only where an id was opened. */
-const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
+/** A placeholder `producerId` for those of Kafka and of other processes. It is needed because recovery rebuilds a producer table only where an id was opened. */
+export const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
 
 /** The host services that `TopicFeed` needs. */
 export interface FeedHost extends ProducerHost {

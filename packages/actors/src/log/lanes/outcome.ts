@@ -8,7 +8,7 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
-import { storeFencedError } from '../shared/errors.js'
+import { ownerTimeoutError, storeFencedError } from '../shared/errors.js'
 import { readDenial } from '../shared/shared-denials.js'
 
 /**
@@ -69,6 +69,8 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
 
 /** How many bits of an outcome hold node ids. Three flag bits follow, for "more nodes missing", "long ids" and "another cluster responded". */
 const NODES_BITS = 40
+/** With this fourth flag, the log is shared, and those bits hold its owner's process id instead. */
+const OF_OWNER = 8 * 2 ** NODES_BITS
 /** The width of a node id. An outcome has room for five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }
 
@@ -84,6 +86,16 @@ export function encodeTimeout(
   const ids = named.reduceRight((higher, node) => higher * 2 ** bits + node, 0)
   const flags = Number(named.length < missing.length) + 2 * Number(isLong) + 4 * Number(meetsOtherCluster)
   return encodeRefusal(kind) - (ids + flags * 2 ** NODES_BITS) * 2 ** KIND_BITS
+}
+
+/** `pid` is that of a shared log's owner, or 0 if there is none. */
+export const encodeOwnerTimeout = (kind: 'untaken' | 'unanswered', pid: number): number =>
+  encodeRefusal(kind) - (OF_OWNER + pid) * 2 ** KIND_BITS
+
+function timeoutError(where: string, packed: number, isInDoubt: boolean, remedy: string): WalrusError {
+  const what = `an append to ${where}`
+  if (packed >= OF_OWNER) return ownerTimeoutError(what, packed - OF_OWNER, isInDoubt, remedy)
+  return clusterTimeoutError(what, missingOf(packed), isInDoubt, remedy)
 }
 
 /** Encodes a denial as an outcome. `denial` is the number that `SharedDenials.store` returned. */
@@ -132,11 +144,11 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
   const errno = Math.floor(-outcome / 2 ** KIND_BITS)
   if (kind === 'denied') return readDenial(arena, errno)
   if (kind === 'denied-in-doubt') return deniedInDoubt(`an append to ${where}`, readDenial(arena, errno))
-  if (kind === 'untaken') return clusterTimeoutError(`an append to ${where}`, missingOf(errno), false, 'send it again')
+  if (kind === 'untaken') return timeoutError(where, errno, false, 'send it again')
   if (kind === 'unanswered') {
     const remedy =
       'retry a commit, or a message with the same id. For a record, check whether it is stored, or reopen its producerId and check lastSequences'
-    return clusterTimeoutError(`an append to ${where}`, missingOf(errno), true, remedy)
+    return timeoutError(where, errno, true, remedy)
   }
   if (kind === 'store-fenced') return storeFencedError()
   if (kind === 'unstored') {

@@ -30,7 +30,7 @@ import { BatchesInFlight, type OnRefused, type PendingAppend } from './batches-i
 import type { InlineTurns } from './inline-turns.js'
 import { LaneSequence } from './lane-sequence.js'
 import { LargeSends } from './large-sends.js'
-import { OWN_MEMORY, RECORD_FRAMING, writeReference } from './record-lane.js'
+import { allowSkip, OWN_MEMORY, RECORD_FRAMING, writeReference } from './record-lane.js'
 import { lanePlace } from './writer-lane.js'
 
 /**
@@ -97,7 +97,10 @@ export function batchBytesOf(
 
 /** The batch header fields of an idempotent producer other than the lane's own. */
 export type ForeignProducer = Pick<BatchProperties, 'producerId' | 'producerEpoch' | 'sequenceFirst'> &
-  Partial<Pick<BatchProperties, 'attributes'>>
+  Partial<Pick<BatchProperties, 'attributes'>> & {
+    /** See `maySkip`. */
+    maySkip?: boolean
+  }
 
 /**
  * The sending end of a record lane: one producer, one partition, one thread. Records are written into the lane's open batch, directly or
@@ -170,7 +173,7 @@ export class PartitionLane {
     this.#writer = new LaneWriter(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.#writerAt = writerAt(options.writer)
     this.#inline = options.inline
-    this.#hasWriterThread = options.inline === undefined && words[HEADER_FORWARDED_AT] !== 1
+    this.#hasWriterThread = options.inline === undefined && words[HEADER_FORWARDED_AT] === 0
     this.#batchBytes = Math.min(BATCH_PUBLISH_BYTES, this.#writer.entryBytesMax)
     this.#properties = {
       recordCount: 0,
@@ -506,6 +509,7 @@ export class PartitionLane {
     properties.attributes = level
     if (foreign === undefined) this.#close(region, from, from + length, recordCount)
     else closeBatch(region, from, from + length, { ...properties, recordCount, ...foreign })
+    if (foreign?.maySkip) allowSkip(region, from)
     if (isLarge) this.#large.handOver(region, batchAt)
     if (isLarge) writeReference(this.region, at, batchAt, length)
     this.lastBatch = this.#inFlight.published

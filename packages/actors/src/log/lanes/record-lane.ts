@@ -1,4 +1,5 @@
 import {
+  BATCH_EPOCH_AT,
   BATCH_HEADER_BYTES,
   BATCH_LENGTH_AT,
   BATCH_MAGIC_AT,
@@ -25,6 +26,19 @@ export function writeReference(region: Region, at: number, batchAt: number, leng
   region.u32[(at + REFERENCE_AT) >>> 2] = batchAt
   region.u32[(at + REFERENCE_AT + 4) >>> 2] = length
 }
+
+/** Stands in for the lease epoch until the writer stamps the batch. No lease has this epoch. */
+const MAY_SKIP = 0xffff_ffff
+
+export function allowSkip(region: Region, at: number): void {
+  region.u32[(at + BATCH_EPOCH_AT) >>> 2] = MAY_SKIP
+}
+
+/**
+ * Whether a batch that another process has forwarded may leave a gap in the sequences of its unnamed producer, because all of that
+ * producer's earlier batches are settled. They may have failed, or the partition may have forgotten the producer.
+ */
+export const maySkip = (region: Region, at: number): boolean => region.u32[(at + BATCH_EPOCH_AT) >>> 2] === MAY_SKIP
 
 export const referencedAt = (region: Region, at: number): number => region.u32[(at + REFERENCE_AT) >>> 2]
 export const referencedBytes = (region: Region, at: number): number => region.u32[(at + REFERENCE_AT + 4) >>> 2]

@@ -16,8 +16,10 @@ import {
   type LocalRetention,
   loadRegistry,
   loadState,
+  noteEvictions,
   type OffloadPlan,
   type OffsetRange,
+  type OpeningResult,
   type OpenPlace,
   type PartitionSize,
   partitionSize,
@@ -68,6 +70,7 @@ export interface StoreCalls extends OpeningCalls {
   readBatches(request: BatchesRequest): BatchesReply
   readCursors(directory: string, from: number | undefined, end: number): CursorEntry[]
   trimCursors(directory: string, before: number): void
+  noteEvictions(topic: string, results: OpeningResult[]): void
   /** Applies retention or a trim; see `forget-task.ts`. */
   forget(request: ForgetRequest): ForgetReply
   cleanedOffset(topic: string, partition: number): number
@@ -109,6 +112,7 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
       readCursorLog(fs, partition, { from, end }, table)
       return cursorCopies(table)
     },
+    noteEvictions: (topic, results) => noteEvictions(fs, path.join(directory, topic), results),
     trimCursors: (partition, before) => void trimCursorLog(fs, partition, before),
     forget: (request) => forget(fs, request),
     cleanedOffset: (topic, partition) => cleanedOffset(fs, topics.partitionDirectory(topic, partition)),

@@ -11,12 +11,13 @@ import {
   type ReadGap,
   type ReadPosition,
   Region,
-  SegmentReader,
+  type SegmentReader,
   type WrittenEnd,
   withCode,
 } from '@walrus-log/core'
 import { performance } from '../../runtime/timers.js'
 import { loadFileSystem } from '../shared/file-system.js'
+import { segmentReaderOf } from '../shared/segment-readers.js'
 import { fillAhead } from './read-ahead.js'
 import { storeCalls } from './store-calls.js'
 import type { WindowRingMemory } from './window-ring.js'
@@ -37,6 +38,7 @@ export interface FillRequest {
   directory: string
   /** Report damage as gaps. */
   skip: boolean
+  createdMs?: number | undefined
   from: ReadPosition | { offset: number } | { timestampMs: number }
   /** If an index has the offset, read only its batch or index interval, because the caller may want just one record. */
   isNarrow?: boolean
@@ -178,7 +180,7 @@ function readerOf(fs: FileSystem, request: ReaderKey): SegmentReader {
   const key = keyOf(request)
   let reader = readers.get(key)
   if (reader === undefined) {
-    reader = new SegmentReader(fs, request.directory, { skip: request.skip })
+    reader = segmentReaderOf(fs, request)
     if (readers.size >= READERS_MAX) {
       const [oldest, old] = readers.entries().next().value!
       old.close()

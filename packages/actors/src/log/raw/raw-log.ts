@@ -90,7 +90,7 @@ export class RawLog {
     const handle = takeHandle(given)
     const { words } = memoryOf(handle)
     if (words[HEADER_READ_ONLY_AT] === 1) throw readOnlyError(user)
-    if (words[HEADER_FORWARDED_AT] === 1)
+    if (words[HEADER_FORWARDED_AT] !== 0)
       throw new WalrusError('INVALID_ARGUMENT', `${user} needs a log from Walrus.open; ${remedy}`, { field: 'walrus' })
     const log = new RawLog(handle, await loadFileSystem(handle.fileSystem))
     try {

@@ -6,7 +6,7 @@ import {
   INDEX_INTERVAL_BYTES,
   type IndexCache,
   READ_CHUNK_BYTES,
-  SegmentReader,
+  type SegmentReader,
   systemErrorCode,
   unlessAborted,
 } from '@walrus-log/core'
@@ -18,6 +18,7 @@ import { isReadTurnOver, nextTurn } from '../client/turn.js'
 import { ReadAhead } from '../pool/read-ahead.js'
 import { type FillRequest, locate } from '../pool/tasks.js'
 import { type ReadWindow, refill, type WindowStore } from '../pool/window-store.js'
+import { segmentReaderOf } from '../shared/segment-readers.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { Window, WindowSource } from './window-source.js'
 
@@ -44,12 +45,12 @@ export class ThreadSource implements WindowSource {
   readonly #written: Point = { baseOffset: 0, position: 0, offset: 0 }
 
   constructor(client: LogClient, fs: FileSystem, place: PartitionPlace, options: SourceOptions) {
-    const { slot, directory, skip } = place
+    const { slot } = place
     this.#openCold = () => new PoolSource(client, place, options)
     this.#shared = new SharedPartition(client.memory, slot)
     this.#store = client.windows
     this.#indexes = client.indexes
-    this.#reader = new SegmentReader(fs.local ?? fs, directory, { skip })
+    this.#reader = segmentReaderOf(fs.local ?? fs, place)
   }
 
   fill(from: FillRequest['from'], highWatermark: number): Window | Promise<Window> {
@@ -102,7 +103,7 @@ export class PoolSource implements WindowSource {
   #hasStoreFailed = false
   readonly #client: LogClient
   readonly #shared: SharedPartition
-  readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'directory' | 'skip'>
+  readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'directory' | 'skip' | 'createdMs'>
   readonly #ahead: ReadAhead
   /** For reads that bypass the read-ahead ring: the first window, and the read after a read-ahead session ends. */
   #window: ReadWindow | undefined
@@ -113,7 +114,8 @@ export class PoolSource implements WindowSource {
     this.#signal = signal
     this.#client = client
     this.#shared = new SharedPartition(client.memory, place.slot)
-    this.#request = { slot: place.slot, directory: place.directory, skip: place.skip, fileSystem }
+    const { slot, directory, skip, createdMs } = place
+    this.#request = { slot, directory, skip, createdMs, fileSystem }
     this.#ahead = new ReadAhead(client.windows, (ring, from, highWatermark) =>
       client.control.ahead({
         ...this.#request,

@@ -70,7 +70,7 @@ export class PartitionReader<Value> {
     this.#offsetFrom = start.offset
     this.#timestampFrom = start.timestampMs ?? Number.NEGATIVE_INFINITY
     this.#offsetEnd = options.offsetEnd
-    if (client.isForwarded) this.#source = new ClusterSource(client, place.slot)
+    if (client.isInCluster) this.#source = new ClusterSource(client, place.slot)
     else if (options.fs === undefined) this.#source = new PoolSource(client, place, options)
     else this.#source = new ThreadSource(client, options.fs, place, options)
   }

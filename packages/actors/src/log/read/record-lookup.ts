@@ -8,13 +8,14 @@ import {
   type ReadFill,
   type ReadPosition,
   type Region,
-  SegmentReader,
+  type SegmentReader,
   segmentBases,
   type WrittenEnd,
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { ReadWindow } from '../pool/window-store.js'
+import { segmentReaderOf } from '../shared/segment-readers.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { ValueCodec } from '../values/codec.js'
 import { Batch, type LogRecord } from './batch.js'
@@ -40,7 +41,7 @@ export function lookUpRecords(
   place: PartitionPlace,
   codec: ValueCodec,
 ): RecordLookup {
-  return client.isForwarded ? new ClusterLookup(client, place, codec) : new FileLookup(client, fs, place, codec)
+  return client.isInCluster ? new ClusterLookup(client, place, codec) : new FileLookup(client, fs, place, codec)
 }
 
 /** Adjacent batches in a segment file, which are read with one call. */
@@ -179,7 +180,7 @@ class FileLookup implements RecordLookup {
     let reader = this.#readers.get(baseOffset)
     if (reader === undefined) {
       if (this.#readers.size >= FILES_OPEN_MAX) this.#closeFiles()
-      reader = new SegmentReader(this.#fs, this.#place.directory, { skip: this.#place.skip })
+      reader = segmentReaderOf(this.#fs, this.#place)
       this.#readers.set(baseOffset, reader)
     }
     return reader

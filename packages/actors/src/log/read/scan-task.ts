@@ -16,7 +16,7 @@ import {
   type ReadPosition,
   Region,
   SEGMENT_HEADER_BYTES,
-  SegmentReader,
+  type SegmentReader,
   segmentBases,
   segmentFileName,
   systemErrorCode,
@@ -24,6 +24,7 @@ import {
 } from '@walrus-log/core'
 import { importDefault } from '../../runtime/threads/module-loader.js'
 import { loadFileSystem } from '../shared/file-system.js'
+import { segmentReaderOf } from '../shared/segment-readers.js'
 import { codecOf } from '../values/codec.js'
 import { Batch } from './batch.js'
 import { visibleParts } from './control-records.js'
@@ -60,6 +61,7 @@ export interface ScanPlanRequest {
 export interface ScanRequest extends ScanSlice {
   fileSystem: string | undefined
   skip: boolean
+  createdMs: number | undefined
   topic: string
   codec: Codec
   /** Set if the topic stores the events of an entity type. */
@@ -217,7 +219,7 @@ class SliceSource {
 
   constructor(fs: FileSystem, request: ScanRequest) {
     this.#request = request
-    this.#reader = new SegmentReader(fs, request.directory, { skip: request.skip })
+    this.#reader = segmentReaderOf(fs, request)
     this.#stop = new Int32Array(request.stop)
   }
 

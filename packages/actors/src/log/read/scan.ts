@@ -107,7 +107,7 @@ export async function scanTopic<Part>(
   })
   aborted.catch(() => {})
   const removeAbortListener = signal && whenAborted(signal, abort)
-  const { skip } = places[0]
+  const { skip, createdMs } = places[0]
   const { name, codec } = topic.config
   const hidesControlRecords = topic.config.owner === 'events'
   let isDone = false
@@ -128,7 +128,7 @@ export async function scanTopic<Part>(
     isCold = slices.flat().some((slice) => slice.isCold)
     return slices.flat().values()
   }
-  const fetched = client.isForwarded ? clusterSlices(client, ranges) : undefined
+  const fetched = client.isInCluster ? clusterSlices(client, ranges) : undefined
   try {
     const slices = fetched ?? (await Promise.race([plan(), aborted]))
     let total = initial as Part | undefined
@@ -137,7 +137,18 @@ export async function scanTopic<Part>(
       // The scan ended while this slice was being fetched.
       if (Atomics.load(stopped, 0) !== 0) throw closedError()
       const reply = await pool
-        .scan({ ...slice, fileSystem, skip, topic: name, codec, hidesControlRecords, module: url, args, stop })
+        .scan({
+          ...slice,
+          fileSystem,
+          skip,
+          createdMs,
+          topic: name,
+          codec,
+          hidesControlRecords,
+          module: url,
+          args,
+          stop,
+        })
         .catch((cause) => {
           throw isWalrusError(cause) ? cause : scanFailed(url, cause)
         })
@@ -194,7 +205,7 @@ function scanFailed(module: string, cause: unknown): WalrusError {
 
 /** Explains a failed read. Files that vanished because of a topic deletion or retention are not corruption. */
 async function readFailed(client: LogClient, topic: TopicPlace, slice: ScanSlice, error: Error): Promise<Error> {
-  if (client.isReadOnly && !client.isClosed) await client.control.recheck(topic.config.name)
+  if ((client.isReadOnly || client.isShared) && !client.isClosed) await client.control.recheck(topic.config.name)
   if (client.isClosed) return closedError()
   const place = topic.partitions[slice.partition]
   const shared = new SharedPartition(client.memory, place.slot)

@@ -14,6 +14,7 @@ import type {
 import type { SentClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
+import type { SharedCalls } from './sharing.js'
 import type { TransactionReply, TransactionRequest } from './transactions.js'
 
 /**
@@ -42,6 +43,10 @@ export interface PartitionEnds {
   next: number
   /** The topic's partition count. Set only if partitions were added to the topic. */
   partitions?: number
+  /** Only in a shared log: the base offset of the segment in which `next` begins. */
+  baseOffset?: number
+  /** Only in a shared log: the byte position of `next` in that segment. */
+  position?: number
 }
 
 /** The response to a wait for new records. */
@@ -86,6 +91,10 @@ export interface ProducedBatch {
   batch: Uint8Array
   /** Whether all of the producer's earlier batches are settled. */
   isFirst: boolean
+  /** Whether an earlier attempt may have stored the batch. */
+  isResent?: boolean | undefined
+  /** Called with the partition's ends before the append resolves, if the destination learns them. */
+  onEnds?: ((ends: PartitionEnds) => void) | undefined
   /** Called while a slow batch is still making progress, so that it does not time out. */
   onProgress?: (() => void) | undefined
 }
@@ -141,6 +150,14 @@ export interface Destination {
   missing(): readonly number[]
   /** Whether a node of another cluster responds at a missing node's address. */
   readonly meetsOtherCluster?: boolean
+  /** @internal Only for a shared log: its further calls. */
+  readonly shared?: SharedCalls
+  /** @internal Only for a shared log: its owner's process id, or 0 if it has none. */
+  ownerPid?(): number
+  /** @internal If the destination is not connected, calls `action` once when it is. */
+  whenConnected?(action: () => void): void
+  /** @internal Called when no batch is left, before `close`. The log's `close` rejects if this does. */
+  finish?(): Promise<void>
   /** The settings of all topics that the client may access. Rejects with `FORBIDDEN` if it may not access the `wanted` one. */
   topics(wanted?: string): Promise<TopicConfig[]>
   /** Opens the topic. Creates it if it does not exist, unless `create` is false. */
@@ -165,15 +182,15 @@ export interface Destination {
   clusterState?(): Promise<SentClusterState>
   /** The size of one replica's files. */
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
-  /** Opens a `producerId` in these partitions, and fences its previous producer. */
-  openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer>
+  /** Opens a `producerId` in these partitions, and fences its previous producer. `isAll` means that it is not bound to one partition. */
+  openProducer(name: string, partitions: readonly DistantPartition[], isAll?: boolean): Promise<NamedProducer>
   /** Lets the producer with this epoch write to more partitions. Rejects with `PRODUCER_FENCED` if any of them has seen a newer epoch. */
   resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /**
    * Appends a closed batch. Its bytes are copied during the call or in a microtask. Resolves to the batch's offset once it is acknowledged,
    * or to the result of `ProducerTable.check` for a duplicate. A producer's batches arrive in order. If one fails, the caller resends all
    * unacknowledged batches, except after `PRODUCER_FENCED` or `UNKNOWN_TOPIC`, or if the first batch was denied or `OUT_OF_SEQUENCE`.
-   * `NOT_CONNECTED` and denials guarantee that this attempt stored nothing.
+   * `NOT_CONNECTED` and denials guarantee that this attempt stored nothing. A shared log may also resolve to a refusal of `outcome.ts`.
    */
   append(partition: DistantPartition, batch: ProducedBatch): Promise<number>
   /**
@@ -205,7 +222,7 @@ export interface Destination {
   /** Commits a transaction. */
   transact(request: TransactionRequest): Promise<TransactionReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */
-  shortenCursors(): Promise<number>
+  shortenCursors(isLong?: boolean): Promise<number>
   /** Returns the module that backs up this log in another thread, and the data to call it with. */
   backupTask(): Promise<{
     /** The module's URL. */

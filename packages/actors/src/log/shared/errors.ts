@@ -40,6 +40,24 @@ export function recordTooLargeError(bytes: number): WalrusError {
   )
 }
 
+/** For a call on a shared log that has timed out. `pid` is that of the owner, or 0 if there is none. */
+export function ownerTimeoutError(what: string, pid: number, isInDoubt: boolean, remedy: string): WalrusError {
+  const outcome = isInDoubt ? 'may or may not have succeeded' : 'was not done'
+  const reason =
+    pid === 0
+      ? "no process could open the shared log's files; find the cause in the log's events"
+      : `process ${pid}, which owns the shared log's files, does not answer or cannot write; check the log's events, and resume or end that process`
+  return new WalrusError(
+    isInDoubt ? 'UNKNOWN_OUTCOME' : 'NO_QUORUM',
+    `${what} ${outcome}, because ${reason}, then ${remedy}`,
+  )
+}
+
+export function refusedInDoubt(what: string, cause: unknown): WalrusError {
+  const message = `${what} may or may not have succeeded, because an attempt got no answer, and the next was refused: ${(cause as Error).message}`
+  return new WalrusError('UNKNOWN_OUTCOME', message, { cause })
+}
+
 export function storeFencedError(): WalrusError {
   return new WalrusError(
     'STORE_FENCED',

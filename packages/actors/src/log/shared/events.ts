@@ -186,5 +186,15 @@ export type StoreEvent =
   | StorePutAside
   | StoreTakeover
 
+/** Another process, or this one, has taken over the files of a shared log. */
+export interface OwnerChangedEvent {
+  /** A shared log has a new owner. */
+  type: 'owner-changed'
+  /** The new owner's process id, in its own container. */
+  pid: number
+  /** Whether this process is the new owner. */
+  isThisProcess: boolean
+}
+
 /** An event of the log. */
-export type LogEvent = WriterEvent | TaskFailed | CursorEvent | DivergenceEvent | StoreEvent
+export type LogEvent = WriterEvent | TaskFailed | CursorEvent | DivergenceEvent | StoreEvent | OwnerChangedEvent

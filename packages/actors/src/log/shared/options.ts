@@ -4,6 +4,7 @@ import {
   COPIES_MAX,
   type Codec,
   checkOptions,
+  type DirectoryLock,
   type Durability,
   invalidOption,
   isUrlObject,
@@ -48,6 +49,11 @@ export type LogOptions = {
   namespace?: string | undefined
   /** Opens the log for reading, whether or not another process is writing it. Takes no lock and changes nothing. */
   readOnly?: boolean | undefined
+  /**
+   * Lets any number of processes on this host open the log for writing. All of them must pass it. `timeoutMs` is how long a call waits
+   * while no process answers for the log (default: 30,000). Default: false.
+   */
+  shared?: boolean | { timeoutMs?: number | undefined } | undefined
   /** How long to wait for another process or host to release the log before failing with `LOCKED`, in milliseconds. Default: 0. */
   lockWaitMs?: number | undefined
   /**
@@ -134,6 +140,7 @@ export const logOptions = z.later(() =>
     store: z.optional(z.known<string | StoreOptions>(() => true, 'a store')),
     namespace: z._default(z.string(), () => process.env['WALRUS_INSTANCE_KEY'] || 'default'),
     readOnly: z._default(z.boolean(), false),
+    shared: z._default(z.union([z.boolean(), z.strictObject({ timeoutMs: z.optional(z.whole(1)) })]), false),
     lockWaitMs: z._default(z.whole(0), 0),
     recovery: z._default(z.enum(['strict', 'tail', 'skip']), 'strict'),
     writers: z._default(z.enum(['threads', 'inline']), 'threads'),
@@ -153,7 +160,18 @@ export const logOptions = z.later(() =>
   }),
 )
 
-export type FilledLogOptions = z.Filled<typeof logOptions> & { onEvent?: ((event: LogEvent) => void) | undefined }
+export type FilledLogOptions = z.Filled<typeof logOptions> & {
+  onEvent?: ((event: LogEvent) => void) | undefined
+  /** Set when the owner of a shared log opens its files. */
+  owned?: OwnedFiles | undefined
+}
+
+export interface OwnedFiles {
+  /** Replaces the directory's lock. */
+  lock: DirectoryLock
+  /** Called when an open topic has been altered, or is being deleted. */
+  onTopicChanged(topic: string): void
+}
 
 /** Accepts only a real `AbortSignal`, not an object that merely inherits its prototype. */
 export const abortSignal = z.later(() =>

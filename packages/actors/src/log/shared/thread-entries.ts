@@ -28,8 +28,8 @@ export class EarlyThreads {
    */
   maybeStart(options: LogOptions, cores = usableCores()): void {
     try {
-      const { readOnly, writers, destination, store, fileSystem } = options
-      if (readOnly || writers === 'inline' || destination || store || fileSystem) return
+      const { readOnly, writers, destination, store, fileSystem, shared } = options
+      if (readOnly || writers === 'inline' || destination || store || fileSystem || shared) return
       for (const kind of cores > 2 ? (['writer', 'sync'] as const) : (['writer'] as const))
         this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0` }))
     } catch {

@@ -45,7 +45,7 @@ export interface AssignedProducers {
    * The latest opening of each producer, by id. Batches with an older epoch are rejected, and so are those of names that are not listed.
    * `isNew` means that it began at sequence 0, although the files may have records from before the name was evicted.
    */
-  epochs: Map<number, { epoch: number; isNew: boolean }>
+  epochs: Map<number, { epoch: number; isNew?: boolean }>
 }
 
 export interface OpenedInPartition {

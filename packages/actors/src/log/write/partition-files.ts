@@ -93,7 +93,8 @@ export class PartitionFiles {
     const { cutBytes, kept, isProgressLost: producersLost } = log
     if (cutBytes > 0 || producersLost)
       this.#listeners.onRecovered({ type: 'recovered', topic, partition, cutBytes, kept, producersLost })
-    for (const [id, opened] of producers?.epochs ?? []) log.producers.restoreFence(id, opened.epoch, opened.isNew)
+    for (const [id, opened] of producers?.epochs ?? [])
+      log.producers.restoreFence(id, opened.epoch, opened.isNew === true)
     this.#shared.leaseEpoch = log.leaseEpoch
     return log
   }

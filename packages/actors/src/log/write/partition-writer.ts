@@ -29,7 +29,7 @@ import {
 } from '../../runtime/memory/layout.js'
 import { needsSync } from '../commit/sync-decision.js'
 import { encodeRefusal } from '../lanes/outcome.js'
-import { OWN_MEMORY } from '../lanes/record-lane.js'
+import { maySkip, OWN_MEMORY } from '../lanes/record-lane.js'
 import type { WriterLane } from '../lanes/writer-lane.js'
 import { durabilityLevel, LEVEL_DISK } from '../shared/durability.js'
 import { SharedPartition } from '../shared/shared-partition.js'
@@ -202,9 +202,12 @@ export class PartitionWriter {
     this.#forgetIdleProducers(log, dateMs)
     const id = batchProducerId(region, at)
     const epoch = batchProducerEpoch(region, at)
+    if (maySkip(region, at) && batchSequenceFirst(region, at) > log.producers.lastSequence(id)) return true
     // The table alone cannot tell: when it is rebuilt from the files, an evicted name may return with an outdated epoch.
     const isCurrent =
-      isKafkaProducer(id, epoch) || epoch >= (this.assignment.producers?.epochs.get(id)?.epoch ?? Infinity)
+      epoch === 0 ||
+      isKafkaProducer(id, epoch) ||
+      epoch >= (this.assignment.producers?.epochs.get(id)?.epoch ?? Infinity)
     const answer = isCurrent
       ? log.producers.check(id, epoch, batchSequenceFirst(region, at), recordCount, dateMs)
       : FENCED

@@ -42,7 +42,13 @@ import { closedError } from '../shared/errors.js'
 import type { WriterEvent, WriterNotice } from '../shared/events.js'
 import { type Machine, thisMachine } from '../shared/machine.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import { type AssignedPartition, noteProducer, type PartitionAssignment, type WriterCalls } from './messages.js'
+import {
+  type AssignedPartition,
+  noteProducer,
+  type OpenedInPartition,
+  type PartitionAssignment,
+  type WriterCalls,
+} from './messages.js'
 import type { StartWriter, WriterThreads } from './writer-threads.js'
 
 export interface SupervisedWriterOptions<Assignment extends AssignedPartition = PartitionAssignment> {
@@ -130,16 +136,13 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     return thread < this.syncThreads ? thread : 0
   }
 
-  /**
-   * Opens an idempotent producer in a partition. Its older epochs stay fenced even if the writer restarts. Resolves to the last accepted
-   * sequence.
-   */
-  async openProducer(slot: number, producerId: number, epoch: number, since: number): Promise<number> {
+  /** Opens an idempotent producer in a partition. Its older epochs stay fenced even if the writer restarts. */
+  async openProducer(slot: number, producerId: number, epoch: number, since: number): Promise<OpenedInPartition> {
     const opened = await this.#ask('openProducer', slot, producerId, epoch, since)
     const assignment = this.assignments.get(slot)
     if (assignment !== undefined) noteProducer(assignment, { id: producerId, epoch, since }, opened)
     this.hasEvicted ||= opened.hasEvicted
-    return opened.lastSequence
+    return opened
   }
 
   /** Resolves when the new durability is in effect, including for records that were acknowledged earlier. */

@@ -30,8 +30,10 @@ export const HEADER_SEALED_SIGNAL_AT = 3
 export const HEADER_TOKEN_AT = 4
 /** 1: the log was opened with `readOnly`. Written by the opener, constant. */
 export const HEADER_READ_ONLY_AT = 6
-/** 1: the log is stored remotely, and its writer forwards batches. Written by the opener, constant. */
+/** Not 0 if the log's writer forwards batches instead of storing them. Written by the opener, constant. */
 export const HEADER_FORWARDED_AT = 7
+export const FORWARDED_TO_CLUSTER = 1
+export const FORWARDED_TO_OWNER = 2
 /** Whether a writable log has an object store. The opener sets `STORE_OPEN`. The store thread sets `STORE_FENCED`, which is final. */
 export const HEADER_STORE_AT = 8
 export const STORE_NONE = 0

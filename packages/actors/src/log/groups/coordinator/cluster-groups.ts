@@ -68,8 +68,8 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     return { place: this.#cursors, compactAt: 0 }
   }
 
-  compactCursors(): Promise<number> {
-    return this.#options.destination.shortenCursors()
+  compactCursors(isLong?: boolean): Promise<number> {
+    return this.#options.destination.shortenCursors(isLong)
   }
 
   async joinGroup(request: JoinRequest): Promise<number> {

@@ -3,6 +3,7 @@ import {
   ConsumerGroup,
   type CursorEntry,
   type CursorKey,
+  type Cursors,
   consumerFenced,
   cursorEnd,
   cursorsPastEnd,
@@ -11,6 +12,7 @@ import {
   type GroupCursors,
   groupsOf,
   KafkaGroups,
+  type KafkaGroupsOptions,
   ownerBySettings,
   rewound,
   type Timer,
@@ -60,6 +62,12 @@ export interface GroupHost extends CursorFiles {
   readonly fileSystem: string | undefined
 }
 
+export interface CoordinatorParts {
+  cursors: Cursors
+  kafka: Pick<KafkaGroups, 'enter' | 'assignments' | 'isKafka'>
+  settle: (group: string) => Promise<void> | undefined
+}
+
 const RESUME_MS_MIN = 50
 const RESUME_MS_MAX = 5000
 
@@ -88,6 +96,8 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   /** The topics by name, cached for the current tick. */
   #configs: Promise<Map<string, TopicConfig>> | undefined
   #members = 0
+  /** Set in a shared log, whose native groups have another coordinator. See `KafkaGroupsOptions.nativeMembers`. */
+  sharedMembers: KafkaGroupsOptions['nativeMembers'] | undefined
   #isClosed = false
 
   constructor(host: GroupHost, client: LogClient, onEvent: (event: CursorEvent | TaskFailed) => void) {
@@ -99,6 +109,11 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   async cursorLog(): Promise<CursorLogPlace> {
     const { place, compactAt } = await this.#loaded()
     return { place, compactAt }
+  }
+
+  /** What the coordinator of a shared log's native groups needs. */
+  async coordinatorParts(): Promise<CoordinatorParts> {
+    return { cursors: await this.#loaded(), kafka: this.#kafka!, settle: this.#settle }
   }
 
   async compactCursors(isLong = false): Promise<number> {
@@ -434,6 +449,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     this.#kafka = new KafkaGroups({
       log,
       nativeMembers: (name) => {
+        if (this.sharedMembers !== undefined) return this.sharedMembers(name)
         const group = this.#groups.get(keyOf(name))
         return group?.members.size === 0 ? 'unknown' : (group?.assignments ?? [])
       },

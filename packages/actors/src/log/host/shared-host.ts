@@ -1,0 +1,275 @@
+// Opens a log with `shared`. Loaded only for such a log.
+
+import { randomUUID } from 'node:crypto'
+import { existsSync, promises as files } from 'node:fs'
+import path from 'node:path'
+import { BroadcastChannel } from 'node:worker_threads'
+import {
+  answerCall,
+  type CallMessage,
+  decodeError,
+  NodeFileSystem,
+  type PartitionSize,
+  processWarning,
+  type Remote,
+  remoteOf,
+  requireNoNodeFolder,
+  shareDirectory,
+  type TopicConfig,
+  WalrusError,
+} from '@walrus-log/core'
+import { notifyUser } from '../../runtime/async-context.js'
+import { FORWARDED_TO_OWNER, HEADER_FORWARDED_AT, HEADER_STORE_AT, STORE_OPEN } from '../../runtime/memory/layout.js'
+import { type Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { claimClient, LogClient, openClient } from '../client/log-client.js'
+import type { PartitionPlace, TopicPlace } from '../client/place.js'
+import { ForwardingThread } from '../forward/forwarding-thread.js'
+import { ReaderPool } from '../pool/reader-pool.js'
+import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
+import type { LogEvent } from '../shared/events.js'
+import { thisMachine } from '../shared/machine.js'
+import type { FilledLogOptions } from '../shared/options.js'
+import type { PartitionFiles } from '../shared/segment-readers.js'
+import { SharedPartition } from '../shared/shared-partition.js'
+import type { OwnerNews, OwnerState, Ownership, SharedCalls, SharedLogData } from '../shared/sharing.js'
+import { emptyStats, type InspectedLog, type WalrusStats } from '../shared/stats.js'
+import type { OpenStore } from '../shared/store.js'
+import { isUrl } from '../shared/store-options.js'
+import { answerAttachedThreads } from './answer-threads.js'
+import { ForwardingHost, type ForwardingHostOptions } from './forwarding-host.js'
+import { directoryError, waitForLock } from './log-directory.js'
+import type { HostedLog } from './log-host.js'
+import { directoryOf, type LogLocation, locateLog, openStore } from './store-opening.js'
+import { sizeByFiles } from './topic-stats.js'
+
+/** The relative paths of the destination's module: inside `walrus-log`, and in a sibling package. */
+const DESTINATIONS = ['../../../cluster/shared/destination.js', '../../../../cluster/dist/shared/destination.js']
+const TIMEOUT_MS_DEFAULT = 30_000
+
+export async function hostSharedLog(root: string, given: FilledLogOptions): Promise<HostedLog> {
+  const module = requireShareable(root, given)
+  const location = await locateLog(root, given)
+  const directory = directoryOf(location)
+  await files.mkdir(directory, { recursive: true }).catch((cause) => {
+    throw directoryError(directory, cause)
+  })
+  requireNoNodeFolder(new NodeFileSystem(), directory)
+  const lock = await waitForLock(directory, given.lockWaitMs, shareDirectory)
+  let credentials: BroadcastChannel | undefined
+  let host: SharedHost | undefined
+  let store: OpenStore | undefined
+  const release = async (): Promise<void> => {
+    try {
+      await store?.close(store.timeoutMs)
+    } finally {
+      credentials?.close()
+      lock.release()
+    }
+  }
+  try {
+    credentials = serveCredentials(given)
+    const memory = SharedMemory.allocate(given.laneBytesMax)
+    const destination = { module, data: dataOf(location, credentials?.name), name: directory }
+    const start: ForwardingHostOptions['start'] = (writer) => new ForwardingThread(writer, destination)
+    const opened = new SharedHost(
+      { memory, name: directory, start, machine: thisMachine, onEvent: given.onEvent },
+      given,
+    )
+    host = opened
+    const client = new LogClient(memory, claimClient(memory), host)
+    host.begin(client)
+    openClient(memory, client.client)
+    answerAttachedThreads(client, host)
+    requireSameStore(await host.join(), given)
+    // This store only reads offloaded segments.
+    if (given.store !== undefined) store = await openStore(location)
+    host.beginReading(store?.fileSystem ?? given.fileSystem)
+    return { client, host, store: store && { ...store, stats: () => opened.stats().store! }, release }
+  } catch (error) {
+    host?.groups.close()
+    await host?.close().catch(() => {})
+    await release().catch(() => {})
+    throw error
+  }
+}
+
+const refused = (message: string, field = 'shared'): WalrusError =>
+  new WalrusError('INVALID_ARGUMENT', message, { field })
+
+/** Returns the URL of the destination's module, which is in a package that depends on this one. */
+function requireShareable(root: string, { writers }: FilledLogOptions): string {
+  if (isUrl(root)) throw refused('a shared log needs a directory; pass the URL as the option store')
+  if (writers === 'inline') throw refused("a shared log cannot have writers: 'inline'; leave one of them out")
+  if (process.platform === 'win32' || 'bun' in process.versions)
+    throw refused('a shared log needs Node on Linux or macOS; use one process, or a cluster')
+  const found = DESTINATIONS.map((file) => new URL(file, import.meta.url)).find((url) => existsSync(url))
+  if (found !== undefined) return found.href
+  throw refused('the code for shared logs is not installed; use the package walrus-log, which includes it')
+}
+
+/** Otherwise the mirror would start or stop whenever the owner changes. */
+function requireSameStore({ storeUrl, pid }: OwnerState, { store }: FilledLogOptions): void {
+  if ((storeUrl === undefined) === (store === undefined)) return
+  const theirs = storeUrl === undefined ? 'without a store' : `with the store ${storeUrl}`
+  const remedy = 'pass the same option store in all processes, and stop them all to add or remove it'
+  throw refused(`process ${pid} has opened the shared log ${theirs}; ${remedy}`, 'store')
+}
+
+/** A function cannot be sent to the forwarding thread, so that thread calls it here. */
+function serveCredentials({ store }: FilledLogOptions): BroadcastChannel | undefined {
+  if (typeof store !== 'object' || typeof store.credentials !== 'function') return undefined
+  const channel = new BroadcastChannel(`walrus-credentials-${randomUUID()}`)
+  const methods = { credentials: store.credentials }
+  channel.onmessage = (event) => {
+    const { data: call } = event as { data: CallMessage }
+    answerCall(methods, call, (answer) => channel.postMessage(answer))
+  }
+  return channel.unref()
+}
+
+function dataOf(location: LogLocation, credentialsChannel: string | undefined): SharedLogData {
+  const { shared, store, onEvent: _, ...options } = location.options
+  const sent = credentialsChannel === undefined ? store : { ...(store as object), credentials: undefined }
+  return {
+    root: path.resolve(location.root),
+    directory: directoryOf(location),
+    timeoutMs: (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT,
+    options: { ...options, shared: false, store: sent },
+    credentialsChannel,
+  }
+}
+
+/** Forwards appends and calls to the owner, as a cluster's client does to its nodes, but reads the segment files itself. */
+export class SharedHost extends ForwardingHost {
+  readonly #options: FilledLogOptions
+  readonly #shared = this.#sharedCalls(true)
+  /** Its calls do not keep the process alive. */
+  readonly #background = this.#sharedCalls(false)
+  readonly #wanting = new Set<(state: OwnerState | undefined) => void>()
+  #state: OwnerState | undefined
+  /** Set by `beginReading`, before any topic is opened. */
+  #pool: ReaderPool | undefined
+  #hasStoredAtExit = false
+
+  /** The host's `name` is the namespace's directory. */
+  constructor(host: ForwardingHostOptions, options: FilledLogOptions) {
+    super(host)
+    const { memory } = host
+    this.#options = options
+    memory.words[HEADER_FORWARDED_AT] = FORWARDED_TO_OWNER
+    if (options.store !== undefined) memory.words[HEADER_STORE_AT] = STORE_OPEN
+  }
+
+  #sharedCalls(keepsAlive: boolean): Remote<SharedCalls> {
+    return remoteOf<SharedCalls>((name, args) => this.calls(keepsAlive).shared(name, args))
+  }
+
+  async join(): Promise<OwnerState> {
+    // The loop ends when the forwarding thread does. That thread reports its own failure.
+    void this.#followNews().catch(() => {})
+    const state = await this.#shared.join()
+    this.#state ??= state
+    return state
+  }
+
+  beginReading(fileSystem: string | undefined): void {
+    this.#pool = new ReaderPool(this.directory, fileSystem)
+  }
+
+  async #followNews(): Promise<void> {
+    for (;;) this.#take(await this.#background.news())
+  }
+
+  #take({ state, events, topics }: OwnerNews): void {
+    for (const event of events)
+      this.#emit({ ...event, ...(event.error && { error: decodeError(event.error) }) } as LogEvent)
+    if (topics.length > 0) void this.catchUp(topics === 'all' ? undefined : topics)
+    // A restarted forwarding thread does not know the preference.
+    if (topics === 'all' && this.#wanting.size > 0) this.#sendPreference()
+    if (state === undefined) return
+    const before = this.#state ?? state
+    this.#state = state
+    if (state.term !== before.term)
+      this.#emit({ type: 'owner-changed', pid: state.pid, isThisProcess: state.handle !== undefined })
+    for (const onState of this.#wanting) onState(state)
+  }
+
+  #emit(event: LogEvent): void {
+    const { onEvent } = this.#options
+    if (onEvent !== undefined) notifyUser(onEvent, event)
+  }
+
+  readonly ownership: Ownership = {
+    want: (onState) => {
+      this.#wanting.add(onState)
+      this.#sendPreference()
+      onState(this.#state)
+      return () => {
+        if (this.#wanting.delete(onState)) this.#sendPreference()
+      }
+    },
+  }
+
+  #sendPreference(): void {
+    // The call fails only if the log is closing.
+    this.#background.prefer(this.#wanting.size > 0).catch(() => {})
+  }
+
+  /** The owner checks the request. */
+  protected override checkRequest(): void {}
+
+  protected override filesOf({ name, createdMs }: TopicConfig, partition: number): PartitionFiles {
+    const directory = path.join(this.directory, name, String(partition))
+    return { directory, skip: this.#options.recovery === 'skip', createdMs }
+  }
+
+  protected override onConfigured({ config, partitions }: TopicPlace): void {
+    for (const { slot, writer } of partitions)
+      new SharedPartition(this.memory, slot).setAwaitsStore(config.durability === 'store' ? writer : undefined)
+  }
+
+  protected override sizeOf(place: PartitionPlace, acknowledged: Point): Promise<PartitionSize> {
+    return sizeByFiles(this.#pool!)(place, acknowledged)
+  }
+
+  override fill(request: FillRequest): Promise<FillReply> {
+    return this.#pool!.fill(request)
+  }
+
+  override ahead(request: AheadRequest): Promise<boolean> {
+    return this.#pool!.ahead(request)
+  }
+
+  stored(isPatient: boolean, changedTopic?: string): Promise<void> {
+    return this.#shared.stored(isPatient, changedTopic)
+  }
+
+  /** Only the owner needs to wait for the store. */
+  beforeExit(): void {
+    const { storeUrl, handle } = this.#state!
+    if (storeUrl === undefined || handle === undefined || this.#hasStoredAtExit) return
+    this.#hasStoredAtExit = true
+    this.stored(false).catch((error: Error) => {
+      const message = `the process is exiting with changes that may not be in ${storeUrl}: ${error.message}`
+      processWarning(message, 'WALRUS_NOT_STORED')
+    })
+  }
+
+  override stats(): WalrusStats {
+    return this.#state?.stats ?? emptyStats()
+  }
+
+  override inspect(): Promise<InspectedLog> {
+    return super.inspect(this.#pool)
+  }
+
+  override async close(): Promise<void> {
+    for (const onState of [...this.#wanting]) onState(undefined)
+    this.#wanting.clear()
+    try {
+      await super.close()
+    } finally {
+      await this.#pool?.close()
+    }
+  }
+}

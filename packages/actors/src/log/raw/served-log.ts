@@ -1,0 +1,267 @@
+// The files of a shared log, as its owner serves them: by topic name and `createdMs`, and in whole batches. It runs in the owner's forwarding
+// thread. This module is an entry point of the bundle, and not part of the public API.
+
+import { BroadcastChannel } from 'node:worker_threads'
+import {
+  type AnswerMessage,
+  Calls,
+  CURSOR_TOPIC,
+  type Durability,
+  type FileSystem,
+  type GroupName,
+  type History,
+  type KafkaGroupsOptions,
+  systemErrorCode,
+  type TopicConfig,
+  type TopicRequest,
+} from '@walrus-log/core'
+import { clearInterval, setInterval } from '../../runtime/timers.js'
+import { RawAppender } from '../append/raw-appender.js'
+import type { TopicPlace } from '../client/place.js'
+import type { CoordinatorParts } from '../groups/coordinator/group-service.js'
+import type { Host } from '../host/host.js'
+import { hostLog } from '../host/hosting.js'
+import type { LogHandle } from '../host/log-handle.js'
+import type { HostedLog } from '../host/log-host.js'
+import type { DistantPartition, NamedProducer, OpenedTopic, PartitionEnds } from '../shared/destination.js'
+import { deletedTopicError } from '../shared/errors.js'
+import type { LogEvent } from '../shared/events.js'
+import { loadFileSystem } from '../shared/file-system.js'
+import type { FilledLogOptions, OwnedFiles, StoreCredentials, StoreOptions } from '../shared/options.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
+import type { OwnerState, SharedLogData } from '../shared/sharing.js'
+import { EarlyThreads } from '../shared/thread-entries.js'
+import type { TransactionReply, TransactionRequest } from '../shared/transactions.js'
+import type { RawServices } from './raw-partition.js'
+import { RawReader } from './raw-reader.js'
+import { type Appended, type ServedBatch, ServedTopic } from './served-topic.js'
+
+export type { Appended, CoordinatorParts, ServedBatch }
+
+/** A later topic with the same name has a different `createdMs`. */
+export type TopicKey = Pick<DistantPartition, 'topic' | 'createdMs'>
+
+/** The calls that need nothing but the files. They are part of the socket's protocol. See `Destination` for their meaning. */
+export interface ServedCalls {
+  topics(): Promise<TopicConfig[]>
+  /** `durability` is the calling process's default for a new topic. */
+  openTopic(name: string, request: TopicRequest, create: boolean, durability: Durability): Promise<OpenedTopic>
+  alterTopic(key: TopicKey, request: TopicRequest): Promise<TopicConfig>
+  /** The topic's `createdMs`. It does not open the topic, which may be damaged. */
+  createdMs(name: string): Promise<number>
+  deleteTopic(key: TopicKey): Promise<void>
+  trim(key: DistantPartition, before: number, isOwner: boolean): Promise<PartitionEnds>
+  offsetOfTime(key: DistantPartition, timestampMs: number): Promise<number>
+  ends(key: DistantPartition, beyond: number | null): Promise<PartitionEnds>
+  histories(key: TopicKey): Promise<History[]>
+  purged(key: DistantPartition): Promise<number>
+  cleaned(key: DistantPartition): Promise<number>
+  /** `partition` is null for all. */
+  openProducer(key: TopicKey, name: string, partition: number | null): Promise<NamedProducer>
+  append(key: DistantPartition, isFirst: boolean, isResent: boolean, batch: Uint8Array): Promise<Appended>
+  schedule(request: ScheduleRequest): Promise<ScheduleReply>
+  scheduledCount(key: TopicKey): Promise<number | null>
+  scheduledRecords(query: PendingQuery): Promise<PendingReply>
+  transact(request: TransactionRequest): Promise<TransactionReply>
+  shortenCursors(isLong: boolean): Promise<number>
+  stored(isPatient: boolean, changedTopic: string | null): Promise<void>
+}
+
+/** What an owner needs of the files. */
+export interface OwnedLog {
+  readonly calls: ServedCalls
+  state(): Pick<OwnerState, 'storeUrl' | 'isFenced' | 'stats' | 'handle'>
+  /** Opens the topic. Without `createdMs`, any topic of that name will do. */
+  configOf(topic: string, createdMs?: number): Promise<TopicConfig>
+  /** Whether the cursor log exists. */
+  hasCursors(): Promise<boolean>
+  coordinatorParts(): Promise<CoordinatorParts>
+  /** Settles the batches in flight, closes the files, and releases the lock. */
+  close(): Promise<void>
+}
+
+export interface OwnerHooks extends OwnedFiles {
+  onEvent(event: LogEvent): void
+  /** See `KafkaGroupsOptions.nativeMembers`. `createdMs` is undefined unless a client has used the topic. */
+  members(name: GroupName, createdMs: number | undefined): ReturnType<KafkaGroupsOptions['nativeMembers']>
+}
+
+/** The interval between sweeps. A sweep closes the lanes and files that have not been used since the previous one. */
+const SWEEP_MS = 5000
+
+/** A forwarding thread serves one log, and keeps this for all its terms. */
+let credentials: StoreOptions['credentials']
+
+export class ServedLog implements OwnedLog {
+  readonly #hosted: HostedLog
+  readonly #host: Host
+  readonly #hooks: OwnerHooks
+  readonly #services: RawServices
+  readonly #topics: Map<string, ServedTopic>
+  /** The topics whose failure has been reported since the last sweep. */
+  readonly #reported = new Set<string>()
+  readonly #sweep: NodeJS.Timeout
+
+  private constructor(hosted: HostedLog, fs: FileSystem, hooks: OwnerHooks, topics: Map<string, ServedTopic>) {
+    const { client } = hosted
+    this.#hosted = hosted
+    this.#host = hosted.host as Host
+    this.#hooks = hooks
+    this.#topics = topics
+    const [appender, reader] = [new RawAppender(client), new RawReader(client, fs, this.#host.fileSystem)]
+    this.#services = { client, appender, reader, onUse: () => {} }
+    this.#sweep = setInterval(() => [appender.sweep(), reader.sweep(), this.#reported.clear()], SWEEP_MS).unref()
+    this.#host.groups.sharedMembers = (name) => hooks.members(name, topics.get(name.topic)?.place?.config.createdMs)
+  }
+
+  /** A simulation passes its own `host`. */
+  static async open(data: SharedLogData, hooks: OwnerHooks, host = hostInThreads): Promise<ServedLog> {
+    const { root, options, credentialsChannel } = data
+    const topics = new Map<string, ServedTopic>()
+    const onTopicChanged = (topic: string): void => {
+      if (topics.get(topic)?.isDeleted) topics.delete(topic)
+      hooks.onTopicChanged(topic)
+    }
+    if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
+    const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
+    const owned = { lock: hooks.lock, onTopicChanged }
+    const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
+    // The host's threads have loaded the same module, so this does not fail.
+    return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
+  }
+
+  readonly calls: ServedCalls = {
+    topics: () => this.#host.topics(),
+    openTopic: (...args) => this.#openTopic(...args),
+    alterTopic: async (key, request) => this.#host.alterTopic((await this.#topic(key)).slot, request),
+    createdMs: async (name) => (await this.#host.settingsOf(name)).createdMs,
+    deleteTopic: ({ topic, createdMs }) => this.#host.deleteTopic(topic, createdMs),
+    trim: async ({ partition, ...key }, before, isOwner) => {
+      const topic = await this.#topic(key)
+      await this.#host.trim({ ...topic.slot, partition, before, isOwner })
+      return topic.ends(partition)
+    },
+    offsetOfTime: async (key, timestampMs) =>
+      (await this.#topic(key)).partition(key.partition).offsetOfTime(timestampMs),
+    ends: async (key, beyond) => {
+      const topic = await this.#topic(key)
+      if (beyond !== null) await topic.waitFor(key.partition, beyond)
+      return topic.ends(key.partition)
+    },
+    histories: async (key) => this.#host.histories((await this.#topic(key)).slot),
+    purged: async (key) => this.#host.purged((await this.#topic(key)).slot, key.partition),
+    cleaned: async (key) => this.#host.cleaned((await this.#topic(key)).slot, key.partition),
+    openProducer: async (key, name, partition) =>
+      this.#host.openProducer({ ...(await this.#topic(key)).slot, name, partition }),
+    append: ({ topic, createdMs, partition }, isFirst, isResent, batch) =>
+      this.#served(topic).append({ createdMs, partition, isFirst, isResent, batch }),
+    schedule: (request) => this.#host.schedule(request),
+    scheduledCount: async (key) => (await this.#host.beginStats((await this.#topic(key)).place!)) ?? null,
+    scheduledRecords: (query) => this.#host.scheduledRecords(query),
+    transact: (request) => this.#host.transact(request),
+    shortenCursors: (isLong) => this.#host.compactCursors(isLong),
+    stored: (isPatient, changedTopic) => this.#host.stored(isPatient, changedTopic ?? undefined),
+  }
+
+  state(): ReturnType<OwnedLog['state']> {
+    const { directory, fileSystem, memory, groups, store } = this.#host
+    const { buffers, isFenced } = memory
+    const handle: LogHandle = {
+      kind: 'walrus-handle',
+      directory,
+      isReadOnly: false,
+      fileSystem,
+      buffers,
+      host: groups.place,
+    }
+    const stats = { ...this.#host.stats(), ...(store && { store: store.stats() }) }
+    return { storeUrl: store?.url, isFenced, stats, handle }
+  }
+
+  async configOf(topic: string, createdMs?: number): Promise<TopicConfig> {
+    return (await this.#topic({ topic, createdMs })).place!.config
+  }
+
+  hasCursors(): Promise<boolean> {
+    return this.#host.settingsOf(CURSOR_TOPIC).then(
+      () => true,
+      (error) => systemErrorCode(error) !== 'UNKNOWN_TOPIC',
+    )
+  }
+
+  coordinatorParts(): Promise<CoordinatorParts> {
+    return this.#host.groups.coordinatorParts()
+  }
+
+  async #openTopic(name: string, request: TopicRequest, create: boolean, durability: Durability): Promise<OpenedTopic> {
+    const { config } = await (name === CURSOR_TOPIC
+      ? this.#placeOf(name)
+      : this.#host.openTopic(name, request, create, durability))
+    const topic = await this.#topic({ topic: name, createdMs: config.createdMs })
+    const place = topic.place!
+    return { config: place.config, ends: place.partitions.map(({ partition }) => topic.ends(partition)) }
+  }
+
+  async #placeOf(name: string): Promise<TopicPlace> {
+    return name === CURSOR_TOPIC ? (await this.#host.cursorLog()).place : this.#host.openTopic(name, {}, false)
+  }
+
+  /** Opens the topic on first use, because a new owner does not know which topics its clients have open. */
+  #served(name: string): ServedTopic {
+    let topic = this.#topics.get(name)
+    if (topic !== undefined && !topic.isDeleted) return topic
+    topic = new ServedTopic(name, this.#services, this.#placeOf(name), {
+      prepare: (place) => this.#host.recoverForeignProducers(place),
+      onFailed: (error) => {
+        if (!this.#reported.has(name))
+          this.#hooks.onEvent({ type: 'task-failed', task: `opening topic ${name}`, error })
+        this.#reported.add(name)
+      },
+    })
+    this.#topics.set(name, topic)
+    topic.opened.catch(() => this.#topics.get(name) === topic && this.#topics.delete(name))
+    return topic
+  }
+
+  async #topic({ topic: name, createdMs }: { topic: string; createdMs?: number | undefined }): Promise<ServedTopic> {
+    const topic = this.#served(name)
+    const { config } = topic.place ?? (await topic.opened)
+    if (topic.isDeleted || config.createdMs !== (createdMs ?? config.createdMs)) throw deletedTopicError(name)
+    return topic
+  }
+
+  async close(): Promise<void> {
+    const { client, release } = this.#hosted
+    const host = this.#host
+    clearInterval(this.#sweep)
+    host.beginClosing()
+    await this.#services.appender.close()
+    client.beginClosing()
+    await host.finishTransactions()
+    host.groups.close()
+    await Promise.allSettled([...client.producers].map((producer) => producer[Symbol.asyncDispose]()))
+    try {
+      await host.close()
+    } finally {
+      this.#services.reader.close()
+      client.close()
+      await release()
+    }
+  }
+}
+
+function hostInThreads(root: string, options: FilledLogOptions): Promise<HostedLog> {
+  const early = new EarlyThreads()
+  early.maybeStart(options)
+  return hostLog(root, options, early).finally(() => early.discard())
+}
+
+/** The other end is `serveCredentials` in shared-host.ts. */
+function credentialsOn(name: string): StoreOptions['credentials'] {
+  const calls = new Calls<{ credentials(...args: unknown[]): StoreCredentials }>((_to, call) =>
+    channel.postMessage(call),
+  )
+  const channel = new BroadcastChannel(name).unref()
+  channel.onmessage = (event) => calls.receive((event as { data: AnswerMessage }).data)
+  return (...args: unknown[]) => calls.ask(undefined, 'credentials', ...args)
+}

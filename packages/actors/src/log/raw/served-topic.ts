@@ -1,0 +1,251 @@
+import {
+  BATCH_HEADER_BYTES,
+  batchDurability,
+  batchLength,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSequenceFirst,
+  batchTimestampFirst,
+  batchTimestampMax,
+  CURSOR_TOPIC,
+  checkBatchHeader,
+  invalidOption,
+  isBatchOfNamed,
+  isBatchThinned,
+  isKafkaProducer,
+  Region,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
+import { after } from '../../runtime/timers.js'
+import type { TopicSlot } from '../client/calls.js'
+import type { TopicPlace } from '../client/place.js'
+import { encodeOwnerTimeout, encodeRefusal, isFenced, isOutOfSequence, isUnanswered } from '../lanes/outcome.js'
+import type { ForeignProducer } from '../lanes/partition-lane.js'
+import type { PartitionEnds } from '../shared/destination.js'
+import { deletedTopicError } from '../shared/errors.js'
+import { SharedPartition } from '../shared/shared-partition.js'
+import { OriginalBatches } from './original-batches.js'
+import { RawPartition, type RawServices } from './raw-partition.js'
+
+/** A batch from a client's lane. See `ProducedBatch`. */
+export interface ServedBatch {
+  createdMs: number
+  partition: number
+  isFirst: boolean
+  isResent: boolean
+  batch: Uint8Array
+}
+
+/** A batch's outcome, which may be a refusal, and the ends of its partition if it was stored. */
+export type Appended = [outcome: number, ends?: PartitionEnds]
+
+interface TopicHooks {
+  /** See `Host.recoverForeignProducers`. */
+  prepare(place: TopicPlace): Promise<void>
+  /** Called when appends cannot be taken, for a reason that their producers are not told. */
+  onFailed(error: Error): void
+}
+
+interface Waiting extends ServedBatch {
+  resolve(appended: Appended | Promise<Appended>): void
+  reject(error: unknown): void
+}
+
+interface Partition {
+  raw: RawPartition
+  shared: SharedPartition
+  originals: OriginalBatches
+}
+
+/** While a topic has this many bytes unsettled for each partition, clients keep further batches in their own lanes. */
+const UNSETTLED_BYTES_MAX = 32 * 1024 * 1024
+/** The longest wait for a record. A reader that is still waiting asks again. */
+const WAIT_MS = 5000
+const DELETED = encodeRefusal('deleted')
+/** The files are being closed or reopened, so the next owner decides. */
+const ENDED = [encodeRefusal('closed'), encodeRefusal('writer')]
+
+/** Reused for each batch. */
+const header = Region.allocate(BATCH_HEADER_BYTES)
+
+/** The client resends all of its lane's batches after either. Only the first says that this attempt has stored nothing. */
+const notTaken = (): WalrusError => new WalrusError('NOT_CONNECTED', 'the batch was not stored; send it again')
+const notSettled = (): WalrusError => new WalrusError('ASK_TIMEOUT', 'the files are closing; send the batch again')
+
+/**
+ * A topic of a shared log, in its owner. Batches are stored under the producer id and sequence of their client, so that the next owner
+ * recognizes those that are resent.
+ *
+ * Invariant: batches reach their partition in the order of the calls of `append`, because none passes `#waiting`.
+ */
+export class ServedTopic {
+  readonly opened: Promise<TopicPlace>
+  /** Set once `opened` has resolved. */
+  place: TopicPlace | undefined
+  readonly #name: string
+  readonly #services: RawServices
+  readonly #hooks: TopicHooks
+  readonly #partitions: Partition[] = []
+  readonly #unsettledBytes: number[] = []
+  readonly #waiting: Waiting[] = []
+  /** How many partitions are ready for appends. */
+  #prepared = 0
+
+  constructor(name: string, services: RawServices, opening: Promise<TopicPlace>, hooks: TopicHooks) {
+    this.#name = name
+    this.#services = services
+    this.#hooks = hooks
+    this.opened = opening.then((place) => {
+      this.place = place
+      return place
+    })
+  }
+
+  get slot(): TopicSlot {
+    return { topic: this.#name, slot: this.place!.partitions[0].slot }
+  }
+
+  get isDeleted(): boolean {
+    return this.place !== undefined && this.#partition(0).shared.isDeleted
+  }
+
+  partition(number: number): RawPartition {
+    return this.#partition(number).raw
+  }
+
+  #partition(number: number): Partition {
+    const known = this.#partitions[number]
+    if (known !== undefined) return known
+    const { partitions } = this.place!
+    const place = Number.isInteger(number) ? partitions[number] : undefined
+    if (place === undefined) throw invalidOption('partition', `from 0 to ${partitions.length - 1}`, number)
+    const raw = new RawPartition(this.#services, this.#name, place)
+    const shared = new SharedPartition(this.#services.client.memory, place.slot)
+    this.#partitions[number] = { raw, shared, originals: new OriginalBatches(raw) }
+    return this.#partitions[number]
+  }
+
+  ends(number: number): PartitionEnds {
+    const { shared } = this.#partition(number)
+    const { firstOffset: first } = shared
+    const { baseOffset, position, offset: next } = shared.durable
+    if (shared.isDeleted) throw deletedTopicError(this.#name)
+    const { initialPartitions, partitions } = this.place!.config
+    const ends = { first, next, baseOffset, position }
+    return initialPartitions === undefined ? ends : { ...ends, partitions }
+  }
+
+  /** Resolves when the partition has a record at `offset`, or after a while. */
+  async waitFor(number: number, offset: number): Promise<void> {
+    const partition = this.partition(number)
+    if (partition.end > offset) return
+    await new Promise<void>((resolve) => {
+      const timer = after(WAIT_MS, () => resolve(cancel()))
+      const cancel = partition.watch(offset, () => resolve(timer.cancel()))
+    })
+  }
+
+  /** Copies the batch before returning. The caller may then free it. */
+  append(served: ServedBatch): Promise<Appended> {
+    const { partition, batch } = served
+    const { length } = batch
+    const unsettled = this.#unsettledBytes[partition] ?? 0
+    if (unsettled >= UNSETTLED_BYTES_MAX) return Promise.reject(notTaken())
+    return new Promise<Appended>((resolve, reject) => {
+      this.#unsettledBytes[partition] = unsettled + length
+      if (partition < this.#prepared && this.#waiting.length === 0) return this.#send(served, resolve, reject)
+      if (this.#waiting.push({ ...served, batch: Buffer.from(batch), resolve, reject }) === 1) void this.#prepare()
+    }).finally(() => {
+      this.#unsettledBytes[partition] -= length
+    })
+  }
+
+  async #prepare(): Promise<void> {
+    try {
+      const place = await this.opened
+      // A repeated commit does no harm, so the cursor log keeps no sequences.
+      while (this.#prepared < place.partitions.length) {
+        const { length } = place.partitions
+        if (this.#name !== CURSOR_TOPIC) await this.#hooks.prepare(place)
+        this.#prepared = length
+      }
+    } catch (error) {
+      return this.#refuseWaiting(error as Error)
+    }
+    for (const waiting of this.#waiting.splice(0)) this.#send(waiting, waiting.resolve, waiting.reject)
+  }
+
+  #refuseWaiting(error: Error): void {
+    const refusal = refusalFor(error)
+    if (refusal === undefined && systemErrorCode(error) !== 'CLOSED') this.#hooks.onFailed(error)
+    for (const { isResent, resolve, reject } of this.#waiting.splice(0)) {
+      if (refusal === undefined) reject(notTaken())
+      else resolve([reported(refusal, isResent)])
+    }
+  }
+
+  #send(served: ServedBatch, resolve: Waiting['resolve'], reject: Waiting['reject']): void {
+    const { createdMs, isFirst, isResent, batch } = served
+    if (createdMs !== this.place!.config.createdMs || this.isDeleted) return resolve([DELETED])
+    try {
+      const partition = this.#partition(served.partition)
+      const producer = producerOf(batch, isFirst)
+      const records = {
+        records: batch.subarray(BATCH_HEADER_BYTES),
+        recordCount: batchRecordCount(header, 0),
+        timestampFirst: batchTimestampFirst(header, 0),
+        timestampMax: batchTimestampMax(header, 0),
+      }
+      const { recordCount } = records
+      const stored = (offset: number): Appended =>
+        partition.shared.isDeleted ? [DELETED] : [offset, this.ends(served.partition)]
+      const settle = (outcome: number): void => {
+        if (ENDED.includes(outcome)) reject(notSettled())
+        // An earlier batch was refused or not taken. This one may follow once the client knows that.
+        else if (isOutOfSequence(outcome) && producer.producerEpoch === 0 && !isFirst) reject(notTaken())
+        else if (outcome < 0) resolve([reported(outcome, isResent)])
+        else if (Number.isInteger(outcome) || !isResent) resolve(stored(outcome))
+        else resolve(partition.originals.find(producer, recordCount).then((offset) => stored(offset ?? outcome)))
+      }
+      this.#services.appender.append(
+        partition.raw.place,
+        records,
+        this.#name === CURSOR_TOPIC ? undefined : producer,
+        settle,
+      )
+    } catch (error) {
+      reject(systemErrorCode(error) === 'INVALID_ARGUMENT' ? error : notTaken())
+    }
+  }
+}
+
+/** Validates the batch's header, and leaves it in `header`. */
+function producerOf(batch: Uint8Array, isFirst: boolean): ForeignProducer {
+  header.u8.set(batch.subarray(0, BATCH_HEADER_BYTES))
+  const [producerId, producerEpoch] = [batchProducerId(header, 0), batchProducerEpoch(header, 0)]
+  const isValid =
+    checkBatchHeader(header, 0, batch.length) === 'sound' &&
+    batchLength(header, 0) === batch.length &&
+    isBatchOfNamed(header, 0) &&
+    !isBatchThinned(header, 0) &&
+    !isKafkaProducer(producerId, producerEpoch)
+  if (!isValid) throw new WalrusError('INVALID_ARGUMENT', 'the batch is malformed; append through a producer')
+  const [sequenceFirst, attributes] = [batchSequenceFirst(header, 0), batchDurability(header, 0)]
+  return { producerId, producerEpoch, sequenceFirst, attributes, maySkip: isFirst && producerEpoch === 0 }
+}
+
+/** The outcome for the appends to a topic that cannot be prepared. Undefined if they should be tried again. */
+function refusalFor(error: Error): number | undefined {
+  const code = systemErrorCode(error)
+  if (code === 'UNKNOWN_TOPIC') return DELETED
+  if (code === 'STORE_FENCED') return encodeRefusal('store-fenced')
+  return ['DISK_FULL', 'ENOSPC', 'EDQUOT'].includes(code) ? encodeRefusal('open', { code: 'ENOSPC' }) : undefined
+}
+
+/** A failure of the disk says nothing about an earlier attempt that got no answer. */
+function reported(refusal: number, isResent: boolean): number {
+  const isCertain = refusal === DELETED || isFenced(refusal) || isOutOfSequence(refusal) || isUnanswered(refusal)
+  return isResent && !isCertain ? encodeOwnerTimeout('unanswered', process.pid) : refusal
+}

@@ -1,0 +1,81 @@
+import type { OwnerNews, OwnerState, SentEvent, SharedCalls } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import { encodeError, systemErrorCode } from '@walrus-log/core'
+import { type OwnerClient, PATIENT } from './owner-client.js'
+
+/** Tells the host what the owner reports, and what this process's own attempts to become the owner do. */
+export class News implements SharedCalls {
+  readonly #client: OwnerClient
+  #hasJoined = false
+  /** The last failure that was reported. */
+  #failure: string | undefined
+  #asking: Promise<void> | undefined
+  readonly #unread: OwnerNews[] = []
+  #wake: () => void = () => {}
+
+  constructor(client: OwnerClient) {
+    this.#client = client
+  }
+
+  async join(): Promise<OwnerState> {
+    const { election } = this.#client
+    const abort = (): void => {
+      if (election.failure !== undefined) throw election.failure
+    }
+    const state = await this.#client
+      .repeat({ what: 'opening the log' }, ({ calls }) => calls.ask(undefined, 'state'), abort)
+      .catch((error) => {
+        throw systemErrorCode(error) === 'NO_QUORUM' ? (election.locked ?? error) : error
+      })
+    this.#take(state)
+    return state
+  }
+
+  #take(state: OwnerState | undefined): void {
+    if (state === undefined) return
+    const { election } = this.#client
+    this.#hasJoined = true
+    this.#failure = undefined
+    election.failure = undefined
+    election.isFenced ||= state.isFenced
+  }
+
+  async news(): Promise<OwnerNews> {
+    if (this.#unread.length === 0) {
+      this.#asking ??= this.#client.ask(PATIENT, 'news').then((news) => {
+        this.#asking = undefined
+        this.#take(news.state)
+        this.#add(news)
+      })
+      await new Promise<void>((resolve, reject) => {
+        this.#wake = resolve
+        this.#asking!.catch(reject)
+      })
+    }
+    return this.#unread.shift()!
+  }
+
+  #add(news: OwnerNews): void {
+    this.#unread.push(news)
+    this.#wake()
+  }
+
+  onElectionChanged(): void {
+    const { election } = this.#client
+    // The preference may have changed since the greeting.
+    if (election.link !== undefined) return election.prefer(election.isPreferred)
+    const error = encodeError(election.failure)
+    if (!this.#hasJoined || error.message === this.#failure) return
+    this.#failure = error.message
+    const event = { type: 'task-failed', task: 'taking over the shared log', error }
+    this.#add({ events: [event as SentEvent], topics: [] })
+  }
+
+  async prefer(isPreferred: boolean): Promise<void> {
+    this.#client.election.prefer(isPreferred)
+  }
+
+  stored(isPatient: boolean, changedTopic?: string): Promise<void> {
+    const options = isPatient ? PATIENT : { what: 'waiting for the object store' }
+    return this.#client.ask(options, 'stored', isPatient, changedTopic ?? null)
+  }
+}

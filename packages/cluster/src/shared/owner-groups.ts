@@ -1,0 +1,126 @@
+import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { OwnedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { closedError } from '@walrus-log/actors/internal/log/shared/errors.js'
+import {
+  type Assignment,
+  CURSOR_TOPIC,
+  type Ends,
+  type GroupChange,
+  type GroupCursors,
+  type GroupName,
+} from '@walrus-log/core'
+import { GroupCoordinator } from '../groups/coordinator.js'
+import { SILENT_MS } from '../groups/session-timeout.js'
+import type { SharedMachine } from './shared-machine.js'
+
+/** How often a new owner checks whether a process that has not connected is still alive. */
+const POLL_MS = 10
+
+/**
+ * Runs the cluster's group coordinator on a shared log's cursors. A cluster's new coordinator waits a fixed time for the members of its
+ * predecessor. This one knows which processes are alive, so it waits only until those have claimed their partitions.
+ */
+export class OwnerGroups {
+  readonly #machine: SharedMachine
+  readonly #opened: Promise<OwnedLog>
+  /** Until all have claimed: by process that has connected, its members that have not. */
+  #unclaimed: Map<string, Set<number>> | undefined = new Map()
+  readonly #claimed: Promise<void>
+  #starting: Promise<GroupCoordinator> | undefined
+  #coordinator: GroupCoordinator | undefined
+  #isClosed = false
+
+  constructor(machine: SharedMachine, opened: Promise<OwnedLog>) {
+    this.#machine = machine
+    this.#opened = opened
+    this.#claimed = opened.then(() => this.#awaitClaims())
+  }
+
+  /** A frozen process loses its partitions at the time limit, as it would under the previous owner. */
+  async #awaitClaims(): Promise<void> {
+    const machine = this.#machine
+    const untilMs = machine.nowMs() + SILENT_MS
+    while (!this.#isClosed && machine.nowMs() < untilMs && !this.#haveAllClaimed())
+      await new Promise<void>((resolve) => machine.after(POLL_MS, resolve))
+    this.#unclaimed = undefined
+  }
+
+  #haveAllClaimed(): boolean {
+    try {
+      return this.#machine.consumers().every((process) => this.#unclaimed!.get(process)?.size === 0)
+    } catch {
+      // If the folder cannot be listed, the time limit decides.
+      return false
+    }
+  }
+
+  /** Call when a process has connected. Remove each member from the result once it has claimed its partitions, or cannot. */
+  expect(process: string, members: readonly number[]): Set<number> {
+    const unclaimed = new Set(members)
+    this.#unclaimed?.set(process, unclaimed)
+    return unclaimed
+  }
+
+  #start(): Promise<GroupCoordinator> {
+    this.#starting ??= this.#opened
+      .then(async (log) => {
+        const parts = await log.coordinatorParts()
+        if (this.#isClosed) throw closedError()
+        const endsOf = async (topic: string, partition: number): Promise<Ends> => {
+          const { createdMs } = await log.configOf(topic)
+          return log.calls.ends({ topic, createdMs, partition }, null)
+        }
+        this.#coordinator = new GroupCoordinator({ ...parts, machine: this.#machine, claimed: this.#claimed, endsOf })
+        return this.#coordinator
+      })
+      .catch((error) => {
+        this.#starting = undefined
+        throw error
+      })
+    return this.#starting
+  }
+
+  /** Does nothing unless the member `isWanted` by the time that the coordinator is ready. */
+  async attend(member: DistantMember, isWanted: () => boolean): Promise<Attendance | null> {
+    const log = await this.#opened
+    const [{ partitions }, coordinator] = await Promise.all([
+      log.configOf(member.topic, member.createdMs),
+      this.#start(),
+    ])
+    return isWanted() ? coordinator.attend(member, partitions) : null
+  }
+
+  leave(id: number): void {
+    this.#coordinator?.leave(id)
+  }
+
+  async groups(topic: string | null): Promise<GroupCursors[]> {
+    // Do not create the cursor log just to list its groups.
+    if (this.#starting === undefined && !(await (await this.#opened).hasCursors())) return []
+    return (await this.#start()).groups(topic ?? undefined)
+  }
+
+  async change(change: GroupChange): Promise<void> {
+    const log = await this.#opened
+    const [config, coordinator] = await Promise.all([
+      log.configOf(change.topic, change.createdMs),
+      this.#start(),
+      this.#claimed,
+    ])
+    // It does nothing in the tick in which the claims end.
+    while (!(await coordinator.change(change, config.partitions)));
+    if (config.durability === 'store') await log.calls.stored(false, CURSOR_TOPIC)
+  }
+
+  /** See `OwnerHooks.members`. */
+  members(name: GroupName, createdMs: number | undefined): Assignment[] | 'unknown' {
+    if (this.#coordinator !== undefined && createdMs !== undefined)
+      return this.#coordinator.members({ ...name, createdMs })
+    return this.#unclaimed === undefined ? [] : 'unknown'
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#coordinator?.close(closedError())
+  }
+}

@@ -1,0 +1,70 @@
+// The messages on a shared log's socket, in the frames of the cluster's binary protocol:
+//
+//   client: `Greeting`
+//   owner:  `Welcome`, or its own `versions` before it closes the connection
+//   client: any number of `OwnerCalls`, which the owner starts in order and answers in any order
+//   owner:  `YIELD`, before it makes way for a preferred process
+//
+// Two releases share a log during a deploy. So add a version for every change, and keep speaking that of the last release.
+
+import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { ServedCalls } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import type { OwnerNews, OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import type { GroupChange, GroupCursors } from '@walrus-log/core'
+
+export type Versions = readonly [min: number, max: number]
+
+export const VERSIONS: Versions = [1, 1]
+
+/** The limit on a connection's first frame. It has room for the ids of all members that a coordinator admits. */
+export const GREETING_BYTES_MAX = 128 * 1024
+/** While this much waits to be sent on a connection, its client makes no further call. */
+export const QUEUED_BYTES_MAX = 64 * 1024 * 1024
+/** Limit on the owner's connections. */
+export const PROCESSES_MAX = 1024
+
+export interface Greeting {
+  versions: Versions
+  /** Names the process's file in the shared folder. */
+  process: string
+  /** Its consumers that had joined their groups under an earlier owner. They send their heartbeats next. */
+  members: number[]
+  /** See `SharedCalls.prefer`. */
+  isPreferred: boolean
+}
+
+export type Welcome = { version: number; pid: number } | { versions: Versions; pid: number }
+
+export const YIELD = ['yield'] as const
+
+export interface OwnerCalls extends ServedCalls {
+  /** Answered at once, even while the files are being opened or closed. */
+  ping(): void
+  /** Waits until the files are open. */
+  state(): OwnerState
+  news(): OwnerNews
+  prefer(isPreferred: boolean): void
+  /** See `GroupCoordinator.attend`. */
+  attend(member: DistantMember): Attendance | null
+  leave(id: number): void
+  groups(topic: string | null): GroupCursors[]
+  changeGroup(change: GroupChange): void
+}
+
+export function isGreeting(message: unknown): message is Greeting {
+  const { versions, process, members, isPreferred } = (message ?? {}) as Partial<Greeting>
+  const areIntegers = (list: unknown): list is number[] => Array.isArray(list) && list.every(Number.isSafeInteger)
+  return (
+    areIntegers(versions) &&
+    versions.length === 2 &&
+    typeof process === 'string' &&
+    areIntegers(members) &&
+    typeof isPreferred === 'boolean'
+  )
+}
+
+/** The highest version that both sides speak. */
+export function commonVersion([min, max]: Versions, own = VERSIONS): number | undefined {
+  const version = Math.min(max, own[1])
+  return version >= Math.max(min, own[0]) ? version : undefined
+}

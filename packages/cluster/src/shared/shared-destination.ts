@@ -1,0 +1,141 @@
+import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
+import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
+import {
+  type Durability,
+  freeOwnBytes,
+  systemErrorCode,
+  TRANSACTION_REPEAT_MS_MAX,
+  WalrusError,
+} from '@walrus-log/core'
+import { Heartbeats } from '../client/heartbeats.js'
+import { SILENT_MS } from '../groups/session-timeout.js'
+import { News } from './news.js'
+import { type CallOptions, OwnerClient, PATIENT } from './owner-client.js'
+import type { SharedMachine } from './shared-machine.js'
+
+export interface SharedDestinationOptions {
+  machine: SharedMachine
+  timeoutMs: number
+  /** This process's default for new topics. */
+  durability: Durability
+}
+
+const NOT_CONNECTED = new WalrusError('NOT_CONNECTED', 'the shared log has no owner at the moment; retry')
+
+const about = (topic: string): CallOptions => ({ what: `a call about topic ${topic}` })
+const changing = (what: string): CallOptions => ({ what, remedy: 'check whether it took effect before you repeat it' })
+/** The forwarding thread's partitions have further fields. */
+const keyOf = ({ topic, createdMs, partition }: DistantPartition): DistantPartition => ({ topic, createdMs, partition })
+const byFiles = (): never => {
+  throw new Error('invariant broken: the processes of a shared log read its files themselves')
+}
+
+/** Every call is safe to repeat at the next owner: batches, schedules and transactions are numbered, and other changes name what they expect. */
+export function sharedDestination({ machine, timeoutMs, durability }: SharedDestinationOptions): Destination {
+  const heartbeats = new Heartbeats(heartbeat)
+  const client = new OwnerClient(
+    machine,
+    timeoutMs,
+    () => heartbeats.joined,
+    () => news.onElectionChanged(),
+  )
+  const news = new News(client)
+
+  function heartbeat(wanted: () => DistantMember | undefined): Promise<Attendance | null> {
+    const options = wanted()?.shares === null ? { what: `joining group ${wanted()?.group}` } : PATIENT
+    return client.repeat(options, async ({ calls }) => {
+      const member = wanted()
+      return member === undefined ? null : calls.ask(undefined, 'attend', member)
+    })
+  }
+
+  async function append(partition: DistantPartition, produced: ProducedBatch): Promise<number> {
+    const { batch, isFirst, isResent = false, onEnds, onProgress } = produced
+    const { link } = client
+    if (link === undefined) throw NOT_CONNECTED
+    const wait = { age: 0, onProgress }
+    client.watch(wait)
+    try {
+      // The lane's memory is reused after a timeout, even if the socket has not sent the batch yet.
+      const bytes = link.isOwn ? batch : copyOf(batch)
+      const asked = link.calls.ask(undefined, 'append', keyOf(partition), isFirst, isResent, bytes)
+      if (!link.isOwn) freeOwnBytes(bytes)
+      const [outcome, ends] = await asked
+      if (ends !== undefined) onEnds?.(ends)
+      return outcome
+    } finally {
+      client.unwatch(wait)
+    }
+  }
+
+  return {
+    timeoutMs,
+    shared: news,
+    missing: () => [],
+    ownerPid: () => client.election.ownerPid(),
+    whenConnected: (action) => client.link === undefined && client.whenChanged(action),
+    append,
+    read: byFiles,
+    sizeOf: byFiles,
+    backupTask: byFiles,
+    // The owner opens a `producerId` in added partitions too.
+    resumeProducer: byFiles,
+    ends: (partition, beyond) =>
+      client.ask(beyond === undefined ? about(partition.topic) : PATIENT, 'ends', keyOf(partition), beyond ?? null),
+    topics: () => client.ask({ what: 'listing the topics' }, 'topics'),
+    openTopic: (name, request, create = true) =>
+      client.ask(about(name), 'openTopic', name, request, create, durability),
+    alterTopic: (topic, request, createdMs) =>
+      client.ask(changing(`altering topic ${topic}`), 'alterTopic', { topic, createdMs }, request),
+    async deleteTopic(topic) {
+      const createdMs = await client.ask(about(topic), 'createdMs', topic)
+      await client.repeat(changing(`deleting topic ${topic}`), ({ calls }, isInDoubt) =>
+        calls.ask(undefined, 'deleteTopic', { topic, createdMs }).catch((error) => {
+          if (!isInDoubt || systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
+        }),
+      )
+    },
+    trim: (partition, before, isOwner = false) =>
+      client.ask(changing(`a trim of ${partition.topic}`), 'trim', keyOf(partition), before, isOwner),
+    offsetOfTime: (partition, timestampMs) =>
+      client.ask(about(partition.topic), 'offsetOfTime', keyOf(partition), timestampMs),
+    histories: ({ name: topic, createdMs }) => client.ask(about(topic), 'histories', { topic, createdMs }),
+    purged: (partition) => client.ask(about(partition.topic), 'purged', keyOf(partition)),
+    cleaned: (partition) => client.ask(about(partition.topic), 'cleaned', keyOf(partition)),
+    async openProducer(name, partitions, isAll) {
+      const [{ topic, createdMs, partition }] = partitions
+      const key = { topic, createdMs }
+      const opened = await client.ask(about(topic), 'openProducer', key, name, isAll ? null : partition)
+      return { ...opened, lastSequences: partitions.map(({ partition }) => opened.lastSequences[partition]) }
+    },
+    async attend(member) {
+      machine.register()
+      return heartbeats.attend(member)
+    },
+    leave(id) {
+      heartbeats.forget(id)
+      // Waiting longer is pointless, because the session timeout removes the member anyway.
+      return client.ask({ what: 'leaving a group', timeoutMs: Math.min(SILENT_MS, timeoutMs) }, 'leave', id)
+    },
+    groups: (topic) => client.ask({ what: 'listing the groups' }, 'groups', topic),
+    changeGroup: (change) => client.ask(changing(`the change of group ${change.group}`), 'changeGroup', change),
+    schedule(request) {
+      const what = `a change of the records scheduled for ${request.topic}`
+      return client.ask({ what, remedy: SCHEDULE_REMEDY, repeatMsMax: REPEAT_MS_MAX }, 'schedule', request)
+    },
+    scheduledCount: (topic, createdMs) => client.ask(about(topic), 'scheduledCount', { topic, createdMs }),
+    scheduledRecords: (query) => client.ask(about(query.topic), 'scheduledRecords', query),
+    transact(request) {
+      const remedy = 'check whether its records were appended before you repeat it'
+      // A restarted forwarding thread repeats the request too.
+      const repeatMsMax = TRANSACTION_REPEAT_MS_MAX - Math.max(machine.dateMs() - request.dateMs, 0)
+      return client.ask({ what: 'the transaction', remedy, repeatMsMax }, 'transact', request)
+    },
+    shortenCursors: (isLong = false) => client.ask({ what: 'compacting the cursor log' }, 'shortenCursors', isLong),
+    finish: () => client.close(),
+    close: async () => machine.close(),
+  }
+}
+
+/** Unlike `set`, `fill` uses `memcpy` for shared memory too. */
+const copyOf = (bytes: Uint8Array): Buffer => Buffer.allocUnsafe(bytes.length).fill(bytes)

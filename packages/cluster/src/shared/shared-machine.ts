@@ -1,0 +1,37 @@
+// All that the processes of a shared log need of their host. Simulations supply their own.
+
+import type { OwnedLog, OwnerHooks } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import type { Clock, DirectoryLock } from '@walrus-log/core'
+
+/** One end of a connection. Messages arrive in order, and none is lost unless the connection ends. */
+export interface Channel {
+  /** The message's bytes must not be changed afterwards. Does nothing once the connection has ended. */
+  send(message: unknown): void
+  /** Call this once, in the turn in which the channel was made. */
+  listen(onMessage: (message: unknown) => void, onEnd: () => void): void
+  /** The bytes that wait to be sent. */
+  readonly queuedBytes: number
+  /** Sends what it can without waiting, and ends the connection. */
+  close(): void
+}
+
+export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after'> {
+  readonly pid: number
+  /** Unique among all processes that have ever shared the log. */
+  readonly process: string
+  /** Takes the owner's lock, which the kernel releases when the process ends. Throws `LOCKED`. */
+  own(): DirectoryLock
+  /** The process id of the holder of the owner's lock, or 0. */
+  ownerPid(): number
+  /** Only for the owner. Resolves to a function that stops listening. */
+  listen(accept: (channel: Channel) => void): Promise<() => void>
+  /** Resolves to undefined if no process listens. */
+  connect(): Promise<Channel | undefined>
+  /** Makes `consumers` list this process, until it ends or closes the log. */
+  register(): void
+  /** Only for the owner: the living processes that have registered. */
+  consumers(): string[]
+  /** Only for the owner. */
+  openLog(hooks: OwnerHooks): Promise<OwnedLog>
+  close(): void
+}

@@ -1,0 +1,224 @@
+// The folder `.shared` in a shared log's directory:
+//
+//   owner         locked by the process that has the files open
+//   socket        where that process listens
+//   ID.process    locked by each process with consumers, so that a new owner knows for whose partitions to wait
+
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import fs from 'node:fs'
+import net from 'node:net'
+import os from 'node:os'
+import path from 'node:path'
+import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import {
+  freeOwnBytes,
+  LOCK_FILE,
+  lockHolder,
+  ownSharedDirectory,
+  SHARED_FOLDER,
+  systemErrorCode,
+  tryLockFile,
+  WalrusError,
+} from '@walrus-log/core'
+import { decodeMessage, FRAME_BYTES_MAX, writeMessage } from '../net/wire/binary-protocol.js'
+import { FrameReader } from '../net/wire/frame-reader.js'
+import { GatheredWrites } from '../net/wire/gathered-writes.js'
+import { GREETING_BYTES_MAX, PROCESSES_MAX } from './protocol.js'
+import type { Channel, SharedMachine } from './shared-machine.js'
+
+const SOCKET_FILE = 'socket'
+const PROCESS_SUFFIX = '.process'
+/** The longest path of a socket that both Linux and macOS accept. */
+const SOCKET_PATH_BYTES_MAX = 103
+/** The errors of `connect` while no process listens, or while a frozen one has a full backlog. */
+const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EAGAIN']
+/** The errors of `bind` on a file system without sockets. */
+const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
+
+/** Short scripts end before this. */
+const PRELOAD_MS = 300
+
+const loadServedLog = () => import('@walrus-log/actors/internal/log/raw/served-log.js')
+
+export function machineOf(data: SharedLogData): SharedMachine {
+  const { directory } = data
+  const folder = path.join(directory, SHARED_FOLDER)
+  const id = randomUUID()
+  const ownFile = path.join(folder, id + PROCESS_SUFFIX)
+  let registered: number | undefined
+  // Load the owner's code beforehand, so that a takeover is quick.
+  setTimeout(() => loadServedLog().catch(() => {}), PRELOAD_MS).unref()
+  return {
+    pid: process.pid,
+    process: id,
+    nowMs: () => performance.now(),
+    dateMs: () => Date.now(),
+    after(ms, action) {
+      const timer = setTimeout(action, ms).unref()
+      return { cancel: () => clearTimeout(timer) }
+    },
+    own: () => ownSharedDirectory(directory),
+    ownerPid: () => lockHolder(directory) ?? 0,
+    listen: (accept) => listen(directory, accept),
+    connect: () => connect(directory),
+    register() {
+      registered ??= lockNewFile(ownFile)
+    },
+    consumers: () =>
+      fs
+        .readdirSync(folder)
+        .filter((name) => name.endsWith(PROCESS_SUFFIX) && isLockedElseRemove(path.join(folder, name)))
+        .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
+    async openLog(hooks) {
+      const { ServedLog } = await loadServedLog()
+      return ServedLog.open(data, hooks)
+    },
+    close() {
+      if (registered === undefined) return
+      fs.rmSync(ownFile, { force: true })
+      fs.closeSync(registered)
+      registered = undefined
+    },
+  }
+}
+
+/** An owner may remove the file as a leftover before it is locked. Then this tries again. */
+function lockNewFile(file: string): number {
+  for (;;) {
+    const descriptor = fs.openSync(file, 'a')
+    if (tryLockFile(descriptor) && fs.fstatSync(descriptor).nlink > 0) return descriptor
+    fs.closeSync(descriptor)
+  }
+}
+
+function isLockedElseRemove(file: string): boolean {
+  let descriptor: number | undefined
+  try {
+    descriptor = fs.openSync(file, 'r')
+    if (!tryLockFile(descriptor, { start: 0, length: 0 })) return true
+    fs.rmSync(file, { force: true })
+    return false
+  } catch (error) {
+    return systemErrorCode(error) !== 'ENOENT'
+  } finally {
+    if (descriptor !== undefined) fs.closeSync(descriptor)
+  }
+}
+
+/** A path to the socket that is short enough, and is valid until `release`. */
+function socketPath(directory: string): { path: string; release(): void } {
+  const folder = path.join(directory, SHARED_FOLDER)
+  const whole = path.join(folder, SOCKET_FILE)
+  if (Buffer.byteLength(whole) <= SOCKET_PATH_BYTES_MAX) return { path: whole, release() {} }
+  if (process.platform === 'linux') {
+    const descriptor = fs.openSync(folder, 'r')
+    return { path: `/proc/self/fd/${descriptor}/${SOCKET_FILE}`, release: () => fs.closeSync(descriptor) }
+  }
+  const temporary = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-'))
+  fs.symlinkSync(folder, path.join(temporary, 'log'))
+  return { path: path.join(temporary, 'log', SOCKET_FILE), release: () => fs.rmSync(temporary, { recursive: true }) }
+}
+
+async function listen(directory: string, accept: (channel: Channel) => void): Promise<() => void> {
+  const place = socketPath(directory)
+  const server = net.createServer((socket) => accept(channelOf(socket)))
+  server.maxConnections = PROCESSES_MAX
+  const stop = (): void => {
+    // This also removes the socket's file, by its path.
+    server.close()
+    place.release()
+  }
+  try {
+    fs.rmSync(place.path, { force: true })
+    // Without `exclusive`, a worker of `node:cluster` would ask its primary to listen.
+    await once(server.listen({ path: place.path, exclusive: true }), 'listening')
+    const { mode, uid, gid } = fs.statSync(path.join(directory, LOCK_FILE))
+    fs.chmodSync(place.path, mode & 0o666)
+    giveAway(place.path, uid, gid)
+  } catch (cause) {
+    stop()
+    if (!NO_SOCKETS.includes(systemErrorCode(cause))) throw cause
+    const message = `${directory} cannot be shared, because its file system has no Unix sockets (${systemErrorCode(cause)}); keep the log on a local disk or a named volume`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'shared', cause })
+  }
+  // A failed `accept` concerns only the client, which tries again.
+  server.on('error', () => {})
+  return stop
+}
+
+/** Only root may change a file's user, and only a member of the group its group. */
+function giveAway(file: string, uid: number, gid: number): void {
+  try {
+    fs.chownSync(file, process.geteuid?.() === 0 ? uid : -1, gid)
+  } catch {
+    // The file keeps this process's group, as the segments that it creates do.
+  }
+}
+
+async function connect(directory: string): Promise<Channel | undefined> {
+  let place: ReturnType<typeof socketPath> | undefined
+  try {
+    place = socketPath(directory)
+    const socket = net.connect(place.path)
+    await once(socket, 'connect')
+    return channelOf(socket)
+  } catch (cause) {
+    const code = systemErrorCode(cause)
+    if (NOT_LISTENING.includes(code)) return undefined
+    if (code !== 'EACCES') throw cause
+    const message = `this user may not use the shared log ${directory}; grant this user or its group write permission for all its files, including ${SHARED_FOLDER}/${SOCKET_FILE}`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'directory', cause })
+  } finally {
+    place?.release()
+  }
+}
+
+/** Frees the memory that held only appends, whose bytes the owner has copied. Left to the garbage collector, it would halve their rate. */
+function receive(frames: FrameReader, chunk: Buffer, onMessage: (message: unknown) => void): void {
+  let isChunkInUse = false
+  frames.add(chunk)
+  for (let body = frames.next(); body !== undefined; body = frames.next()) {
+    const message = decodeMessage(body)
+    frames.bytesMax = FRAME_BYTES_MAX
+    onMessage(message)
+    const isAppend = Array.isArray(message) && message[0] === 'call' && message[2] === 'append'
+    const { buffer } = body as Buffer
+    if (buffer === chunk.buffer) isChunkInUse ||= !isAppend
+    else if (isAppend) freeOwnBytes(new Uint8Array(buffer))
+  }
+  if (!isChunkInUse) freeOwnBytes(chunk)
+}
+
+const scheduler = { soon: (action: () => void): void => void setImmediate(action) }
+
+function channelOf(socket: net.Socket): Channel {
+  const writes = new GatheredWrites(scheduler, socket)
+  // The `close` event follows.
+  socket.on('error', () => {})
+  return {
+    send(message) {
+      if (!socket.writable) return
+      writeMessage(socket, message)
+      writes.gather()
+    },
+    listen(onMessage, onEnd) {
+      const frames = new FrameReader(GREETING_BYTES_MAX)
+      socket.once('close', onEnd)
+      socket.on('data', (chunk) => {
+        try {
+          receive(frames, chunk, (message) => socket.destroyed || onMessage(message))
+        } catch {
+          socket.destroy()
+        }
+      })
+    },
+    get queuedBytes() {
+      return socket.writableLength
+    },
+    close() {
+      writes.flush()
+      socket.destroy()
+    },
+  }
+}

@@ -1,0 +1,132 @@
+import { once } from 'node:events'
+import fs from 'node:fs'
+import net from 'node:net'
+import path from 'node:path'
+import { Walrus } from '@walrus-log/actors'
+import { lockDirectory, ownSharedDirectory, shareDirectory } from '@walrus-log/core'
+import { expect, onTestFinished, test } from 'vitest'
+import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
+import { commonVersion, GREETING_BYTES_MAX, VERSIONS } from '#cluster/shared/protocol.js'
+import { valuesOf } from '../face/hosts.js'
+import { temporaryDirectory } from '../support/temporary.js'
+import { openShared } from './sharers.js'
+
+const socketOf = (directory: string): string => path.join(directory, 'default/.shared/socket')
+
+test('plain and shared opens exclude each other, and each continues the records of the other', async () => {
+  const directory = temporaryDirectory()
+  const plain = await Walrus.open(directory)
+  await (await plain.topic('t', { codec: 'json' })).append('plain')
+  await expect(Walrus.open(directory)).rejects.toThrow(/LOCKED.*shared: true in all/)
+  await expect(openShared(directory)).rejects.toThrow(/LOCKED.*does not share it/)
+  const waiting = openShared(directory, { lockWaitMs: 300_000 })
+  await plain.close()
+  const shared = await waiting
+  expect(await (await shared.topic('t')).append('shared')).toMatchObject({ offset: 1 })
+  await expect(Walrus.open(directory)).rejects.toThrow(/LOCKED.*which shares it; open with shared: true/)
+  await shared.close()
+  await using again = await Walrus.open(directory)
+  expect(await valuesOf(await again.topic('t'))).toEqual(['plain', 'shared'])
+})
+
+test('a plain open is refused between two owners', () => {
+  const directory = temporaryDirectory()
+  const lock = shareDirectory(directory)
+  ownSharedDirectory(directory).release()
+  expect(() => lockDirectory(directory)).toThrow(/LOCKED/)
+  lock.release()
+  lockDirectory(directory).release()
+})
+
+test('deleting the lock files admits no second owner', async () => {
+  const directory = temporaryDirectory()
+  await openShared(directory)
+  for (const name of ['LOCK', '.shared']) fs.rmSync(path.join(directory, 'default', name), { recursive: true })
+  await expect(openShared(directory, { shared: { timeoutMs: 100 } })).rejects.toMatchObject({ code: 'LOCKED' })
+})
+
+test('an owner whose socket cannot be reached, as on another host, is named', async () => {
+  const directory = temporaryDirectory()
+  fs.mkdirSync(path.join(directory, 'default'))
+  onTestFinished(ownSharedDirectory(path.join(directory, 'default')).release)
+  await expect(openShared(directory, { shared: { timeoutMs: 100 } })).rejects.toThrow(/LOCKED.*on one host/)
+})
+
+test.each([
+  ['s3://bucket/log', {}],
+  ['directory', { writers: 'inline' }],
+  ['directory', { shared: { timeoutMs: 0 } }],
+  ['directory', { durability: 'store' }],
+] as const)('%s with %o is refused before anything is created', async (name, options) => {
+  const parent = temporaryDirectory()
+  const directory = name === 'directory' ? path.join(parent, name) : name
+  await expect(openShared(directory, options)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(fs.readdirSync(parent)).toEqual([])
+})
+
+test('a log that cannot be opened fails with its own error, and leaves no lock', async () => {
+  const directory = temporaryDirectory()
+  fs.mkdirSync(path.join(directory, 'default/watermarks'), { recursive: true })
+  const plain = await Walrus.open(directory).catch((error) => error)
+  await expect(openShared(directory)).rejects.toMatchObject({ code: plain.code, message: plain.message })
+  lockDirectory(path.join(directory, 'default')).release()
+})
+
+test('a path that is too long for a socket works', async () => {
+  const directory = path.join(temporaryDirectory(), 'x'.repeat(200))
+  const [owner, other] = [await openShared(directory), await openShared(directory)]
+  await (await other.topic('t', { codec: 'json' })).append(1)
+  expect(await valuesOf(await owner.topic('t'))).toEqual([1])
+})
+
+test("the socket has the permissions of the log's lock file", async () => {
+  const directory = temporaryDirectory()
+  await (await Walrus.open(directory)).close()
+  fs.chmodSync(path.join(directory, 'default/LOCK'), 0o660)
+  await openShared(directory)
+  expect(fs.statSync(socketOf(directory)).mode & 0o777).toBe(0o660)
+})
+
+/** Sends the frames, and returns the answers that arrive until the owner has sent `count` or has closed the connection. */
+async function exchange(directory: string, messages: unknown[], count = Number.POSITIVE_INFINITY) {
+  const socket = net.connect(socketOf(directory)).on('error', () => {})
+  const [reader, answers] = [new MessageReader(false), [] as unknown[]]
+  socket.on('data', (chunk) => {
+    if (answers.push(...reader.add(chunk)) >= count) socket.destroy()
+  })
+  socket.write(Buffer.concat(messages.map(encodeMessage)))
+  await once(socket, 'close').catch(() => {})
+  return answers
+}
+
+test('the owner agrees on a version, refuses what it does not know, and keeps serving', async () => {
+  const directory = temporaryDirectory()
+  const topic = await (await openShared(directory)).topic('t', { codec: 'json' })
+  const { pid } = process
+  const greeting = { versions: [1, 99], process: 'test', members: [], isPreferred: false }
+  expect(await exchange(directory, [{ ...greeting, versions: [98, 99] }])).toEqual([{ versions: VERSIONS, pid }])
+  expect(await exchange(directory, ['hello'])).toEqual([{ versions: VERSIONS, pid }])
+  expect(await exchange(directory, [{ ...greeting, process: 'x'.repeat(GREETING_BYTES_MAX) }])).toEqual([])
+  expect(await exchange(directory, [greeting, { not: 'a call' }])).toEqual([{ version: VERSIONS[1], pid }])
+  const key = { topic: 't', createdMs: topic.config.createdMs, partition: 0 }
+  const calls = [
+    ['call', 1, 'constructor', []],
+    ['call', 2, 'append', [key, true, false, Buffer.alloc(200, 7)]],
+    ['call', 3, 'ends', [{ ...key, partition: 1 }, null]],
+  ]
+  const answers = (await exchange(directory, [greeting, ...calls], 4)).slice(1) as [string, number, { code: string }][]
+  expect(answers.map(([, id, { code }]) => `${id} ${code}`).sort()).toEqual([
+    '1 UNKNOWN_MESSAGE',
+    '2 INVALID_ARGUMENT',
+    '3 INVALID_ARGUMENT',
+  ])
+  expect(await topic.append(1)).toMatchObject({ offset: 0 })
+})
+
+test('two releases speak the highest version that both know', () => {
+  expect([commonVersion([1, 3], [2, 5]), commonVersion([2, 5], [1, 3]), commonVersion([1, 1], [2, 3])]).toEqual([
+    3,
+    3,
+    undefined,
+  ])
+})
