@@ -1,6 +1,18 @@
+import { closeSync, existsSync, openSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
-import { type Topic, Walrus } from '@walrus-log/actors'
-import { type Codec, isWalrusError, maxOf, minOf, usableCores, WalrusError } from '@walrus-log/core'
+import { type OpenOptions, type Topic, Walrus } from '@walrus-log/actors'
+import {
+  type Codec,
+  type DirectoryLock,
+  isSharedLock,
+  isWalrusError,
+  maxOf,
+  minOf,
+  SHARED_FOLDER,
+  tryLockFile,
+  usableCores,
+  WalrusError,
+} from '@walrus-log/core'
 import { contentWithout } from './checksum.js'
 import { detectLayout } from './detect/detect.js'
 import { checkLetters } from './detect/encoding.js'
@@ -103,16 +115,11 @@ async function ingestInputs(
   const walrus =
     options.walrus ??
     (await (cluster === undefined
-      ? Walrus.open(dir, {
-          store,
-          durability,
-          namespace,
-          writers: isSmall ? 'inline' : 'threads',
-          onEvent: hooks.onEvent,
-        })
+      ? openOrJoin(dir, { store, durability, namespace, onEvent: hooks.onEvent }, isSmall ? 'inline' : 'threads')
       : connect(cluster, { timeoutMs, token, tokenFile, secret, secretFile, tls, signal: hooks.signal })))
   let notes: Notes | undefined
   let inUse: string | undefined
+  let lock: DirectoryLock | undefined
   try {
     const name = await nameOfTopic(walrus, topicName, options)
     // For a cluster, `directory` holds the nodes' addresses instead of a path.
@@ -120,7 +127,8 @@ async function ingestInputs(
     if (isOfFiles && isCluster) notes = await notesInCluster(walrus, name)
     else if (isOfFiles) {
       const directory = join(walrus.directory, name)
-      if (topicsInUse.has(directory)) {
+      if (!topicsInUse.has(directory)) lock = lockAmongProcesses(walrus.directory, name)
+      if (lock === undefined) {
         throw new WalrusError('LOCKED', `another ingest is writing files to topic ${name}; wait until it has finished`)
       }
       inUse = directory
@@ -138,8 +146,27 @@ async function ingestInputs(
     return await new IngestRun(walrus, target, read, runOptions, hooks, resumption).run()
   } finally {
     if (inUse !== undefined) topicsInUse.delete(inUse)
+    lock?.release()
     await (options.walrus ? notes?.close?.() : walrus.close())
   }
+}
+
+/** Joins the log if applications share it. */
+function openOrJoin(dir: string | undefined, options: OpenOptions, writers: OpenOptions['writers']): Promise<Walrus> {
+  return Walrus.open(dir, { ...options, writers }).catch((error) => {
+    if (!isSharedLock(error)) throw error
+    return Walrus.open(dir, { ...options, shared: true })
+  })
+}
+
+/** Keeps the other processes of a shared log from ingesting files into the topic. Returns undefined if one of them does. */
+function lockAmongProcesses(directory: string, topic: string): DirectoryLock | undefined {
+  const folder = join(directory, SHARED_FOLDER)
+  if (!existsSync(folder)) return { release() {} }
+  const descriptor = openSync(join(folder, `${topic}.ingest`), 'a')
+  if (tryLockFile(descriptor)) return { release: () => closeSync(descriptor) }
+  closeSync(descriptor)
+  return undefined
 }
 
 /** The codec that all inputs share. Throws if they differ, or if `key` is set for plain lines. */

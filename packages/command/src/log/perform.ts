@@ -2,7 +2,7 @@
 
 import type { Walrus } from '@walrus-log/actors'
 import type { Call, InputOf, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
-import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isDirectoryShared, isLockHeld, isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
 import { type Opening, withLog } from './open-log.js'
@@ -39,7 +39,21 @@ export async function perform<Name extends OperationName>(
     // Fall back on the files, because the application may have exited or may run another version.
     if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
   }
+  // Only the owner of a shared log knows the members of its groups. The process that a command reports on is never its own.
+  const mayJoin = prefersWriter && name !== 'process' && reader === undefined
+  if (mayJoin && isShared(options)) return withLog(options, here, opening)
   return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
+}
+
+/** Whether applications have the log open with `shared`, and this user may join them. */
+function isShared(options: CommonOptions): boolean {
+  if (options.cluster !== undefined || isUrl(options.dir)) return false
+  const directory = logDirectory(options)
+  try {
+    return isLockHeld(directory) && isDirectoryShared(directory)
+  } catch {
+    return false
+  }
 }
 
 /** Runs an operation in the application. */
