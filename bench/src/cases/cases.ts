@@ -23,6 +23,7 @@ import { scan } from './scan.js'
 import { scheduling } from './scheduling.js'
 import { security } from './security.js'
 import { segmentFiles } from './segment-files.js'
+import { shared } from './shared.js'
 import { small } from './small.js'
 import { start } from './start.js'
 import { store } from './store.js'
@@ -54,6 +55,7 @@ export const CASES: readonly Case[] = [
   topics,
   topicAppendHost,
   waitingHost,
+  shared,
   cluster,
   topicAppendCluster,
   waitingCluster,
