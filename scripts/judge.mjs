@@ -5,7 +5,7 @@ import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { FAULT_NAMES, scheduleOf } from '../packages/cluster/test/judge/faults.js'
+import { FAULT_NAMES, SIGNAL_NAMES, scheduleOf } from '../packages/cluster/test/judge/faults.js'
 import { NoVerdict } from '../packages/cluster/test/judge/verdict.js'
 import { EXIT_INTERRUPTED } from './child.mjs'
 import { readOptions, refuse } from './options.mjs'
@@ -16,11 +16,13 @@ const { values } = readOptions(
   {
     seconds: { type: 'number', default: '60', help: 'how long to keep starting faults' },
     seed: { type: 'number', default: String(randomInt(1, 1e9)), help: 'determines the faults, but not process timing' },
+    shared: { type: 'boolean', help: 'run three applications on a shared log instead, without nodes or partitions' },
     faults: { type: 'string', help: `only these faults, separated by commas: ${FAULT_NAMES.join(', ')}` },
   },
 )
-const names = values.faults?.split(',') ?? FAULT_NAMES
-for (const name of names) if (!FAULT_NAMES.includes(name)) refuse(`Unknown fault '${name}'; --help lists the faults`)
+const possible = values.shared ? SIGNAL_NAMES : FAULT_NAMES
+const names = values.faults?.split(',') ?? possible
+for (const name of names) if (!possible.includes(name)) refuse(`Unknown fault '${name}'; --help lists the faults`)
 if (process.platform !== 'linux') refuse('The judge needs Linux, where every address of 127.0.0.0/8 is local')
 await prepare()
 
@@ -33,7 +35,7 @@ const directory = mkdtempSync(join(tmpdir(), 'walrus-judge-'))
 /** @param {string} line */
 const say = (line) => process.stderr.write(`${line}\n`)
 const faults = values.faults === undefined ? '' : ` --faults ${values.faults}`
-const replay = `npm run judge -- --seconds ${values.seconds} --seed ${values.seed}${faults}\nData and logs: ${directory}`
+const replay = `npm run judge -- --seconds ${values.seconds} --seed ${values.seed}${faults}${values.shared ? ' --shared' : ''}\nData and logs: ${directory}`
 
 /** @param {unknown} error @returns {never} */
 function fail(error) {
@@ -42,7 +44,7 @@ function fail(error) {
   process.exit(error instanceof NoVerdict ? 2 : 1)
 }
 
-const judge = new Judge(directory, say)
+const judge = new Judge(directory, say, values.shared)
 process.on('exit', () => judge.kill())
 process.on('uncaughtException', fail)
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(EXIT_INTERRUPTED))

@@ -33,7 +33,10 @@ const PARTS = {
     share: 1,
     steps: (n) => [`chaos.mjs --seconds ${30 * n} --seed ${seed}`, `chaos.mjs --losses ${2 * n} --seed ${seed}`],
   },
-  judge: { share: 1, steps: (minutes) => [`judge.mjs --seconds ${60 * minutes} --seed ${seed}`] },
+  judge: {
+    share: 1,
+    steps: (minutes) => ['', ' --shared'].map((log) => `judge.mjs --seconds ${30 * minutes} --seed ${seed}${log}`),
+  },
   mutants: { share: 2, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
 

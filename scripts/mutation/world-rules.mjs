@@ -27,6 +27,7 @@ import { ROUTE_RULES } from './rules/routes.mjs'
 import { SCHEDULING_RULES } from './rules/scheduling.mjs'
 import { SECURE_STATES_RULES } from './rules/secure-states.mjs'
 import { SECURING_RULES } from './rules/securing.mjs'
+import { SHARED_LOG_RULES } from './rules/shared-log.mjs'
 import { STORE_CLIENT_RULES } from './rules/store/store-client.mjs'
 import { STORE_COLD_RULES } from './rules/store/store-cold.mjs'
 import { STORE_DURABILITY_RULES } from './rules/store/store-durability.mjs'
@@ -452,14 +453,10 @@ export const WORLD_RULES = [
     '«this.#attention.take(this.#follow)»',
     'undefined',
   ]),
-  ofPrograms('the end offset never decreases', [
-    'forward/forwarding-loop',
-    'if («offset <= shared.durableOffset»)',
-    'false',
-  ]),
+  ofPrograms('the end offset never decreases', ['forward/forwarding-loop', 'if («offset > known» ||', 'true']),
   ofPrograms('a reader can request the end offset', [
     'forward/forwarding-loop',
-    '«this.#moveEnds(partition, ends)»',
+    '«this.#moveEnds(partition, ends)»; return ends',
     'undefined',
   ]),
   ofPrograms("a fetch stops at the reader's high watermark", [
@@ -640,6 +637,7 @@ export const WORLD_RULES = [
   ...CONSOLE_RULES,
   ...DENIAL_RULES,
   ...SECURING_RULES,
+  ...SHARED_LOG_RULES,
   ...SECURE_STATES_RULES,
   ...STORE_TIER_RULES,
   ...KAFKA_ADMIN_RULES,

@@ -1,6 +1,6 @@
 // Exercises an append, a group and an entity under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run test:toolchains` runs all.
 
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -127,19 +127,30 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
     expect((await app.ended).output).toBe(`${DONE}\nclosed\n`)
   })
 
-  test('an application can be reloaded by pm2', async () => {
-    const project = await install('pm2', APP, ['offline.cjs'])
+  test('pm2 can run four instances on one log, and reload them under load', async () => {
+    const project = await install('pm2', ['counter.mjs', 'offline.cjs'])
     const env = { ...offline(project), PM2_HOME: join(project.directory, '.pm2') }
+    const file = join(project.directory, 'acknowledged')
+    writeFileSync(file, '')
+    const acknowledged = () => readFileSync(file, 'utf8').split('\n').slice(0, -1)
+    const busyInstances = () => acknowledged().filter((line) => /^\d+\.20 /.test(line)).length
     const pm2 = project.start('start', { env })
     try {
-      await expect.poll(pm2.output).toContain(DONE)
+      await expect.poll(busyInstances).toBe(4)
       project.edit('counter.mjs', 'counted', 'edited')
       await project.run('reload', { env })
-      await expect.poll(pm2.output).toContain(EDITED)
-      expect(pm2.output()).not.toContain('LOCKED')
+      await expect.poll(busyInstances).toBe(8)
+      await expect.poll(() => acknowledged().at(-1)).toContain('edited 7')
+      expect(pm2.output()).not.toMatch(/failed:|LOCKED|Warning/)
     } finally {
       await project.run('pm2 delete app', { env })
     }
+    await using walrus = await Walrus.open(join(project.directory, 'data'))
+    const stored: string[] = []
+    for await (const batch of (await walrus.topic('requests')).read()) for (const { value } of batch) stored.push(value)
+    const distinct = new Set(stored)
+    expect(distinct.size).toBe(stored.length)
+    expect(acknowledged().filter((line) => !distinct.has(line.split(' ')[0]))).toEqual([])
   })
 
   test('the package works with an OpenTelemetry preload that opens a port', async () => {

@@ -1,14 +1,23 @@
-// Runs the workload as a child process that is connected to a cluster. It may be killed, frozen or cut off at any moment.
+// Runs the workload as a child process that is connected to a cluster, or shares a log. It may be killed, frozen or cut off at any moment.
 
+import { Walrus } from '@walrus-log/actors'
 import { Cluster } from '#cluster/index.js'
+import { listenKafka } from '#kafka/index.js'
 import { Recorder } from './history.js'
 import { insist, openCells, openTopics, Workload } from './workload.js'
 
-/** @type {{ addresses: string[], brokers: string[], directory: string, seat: number, life: number }} */
+/** @type {{ addresses?: string[], brokers: string[], directory: string, seat: number, life: number }} */
 const { addresses, directory, ...own } = JSON.parse(process.argv[2])
 
 process.on('disconnect', () => process.exit(1))
-const walrus = await insist(() => Cluster.connect(addresses, { timeoutMs: 20_000 }))
+const options = { timeoutMs: 20_000 }
+const walrus = await insist(() =>
+  addresses === undefined ? Walrus.open(directory, { shared: options }) : Cluster.connect(addresses, options),
+)
+if (addresses === undefined) {
+  await listenKafka(walrus, { port: Number(own.brokers[0].split(':')[1]) })
+  process.once('SIGTERM', () => walrus.close().then(() => process.exit(0)))
+}
 const workload = new Workload(
   walrus,
   await insist(() => openTopics(walrus)),

@@ -7,6 +7,7 @@ import { Cluster } from '#cluster/index.js'
 import { COMMAND, command, Member, untilReady, WAIT_MS_MAX } from '../chaos/member.js'
 import { reservePort } from '../support/ports.js'
 import { Network, PROXY_HOST } from './network.js'
+import { NoVerdict } from './verdict.js'
 
 /** @typedef {{ answered?: 'cell' | 'transaction' | 'kafka', isFinished?: boolean }} Progress a message from an application */
 
@@ -89,6 +90,21 @@ export class Deployment {
     ])
     const id = state?.topics.find(({ name }) => name === '__cursors')?.partitions[0].holder
     return this.nodes.find(({ name }) => name === `node ${id}`)
+  }
+
+  /** Requires that the partitions were real. @param {(number | undefined)[]} heldBytes */
+  checkFaults(heldBytes) {
+    const { network } = this
+    const partitions = heldBytes.filter((bytes) => bytes !== undefined)
+    const [bypass] = network.bypasses()
+    if (bypass !== undefined) throw new NoVerdict(`a connection bypassed the proxies: ${bypass}`)
+    if (network.threadConnections === 0) throw new NoVerdict('the proxies recognized no connection of a thread')
+    if (partitions.length > 0 && Math.max(...partitions) === 0) throw new NoVerdict('no partition cut any traffic')
+    const connections = Object.entries(network.connections).map(([kind, count]) => `${count} ${kind}`)
+    return [
+      `${heldBytes.length - partitions.length} faults by signal, and ${partitions.length} partitions that held back ${partitions.reduce((sum, bytes) => sum + bytes, 0)} bytes: every application recovered from each`,
+      `connections by port: ${connections.join(', ')}; ${network.threadConnections} came from threads, and none bypassed the proxies`,
+    ]
   }
 
   kill() {

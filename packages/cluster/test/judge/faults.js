@@ -71,7 +71,8 @@ const PARTITIONS = {
   'hide-node': ({ node, application }) => bothWays([application], [node]),
 }
 
-export const FAULT_NAMES = [...Object.keys(PARTITIONS), ...Object.keys(SIGNALS)]
+export const SIGNAL_NAMES = Object.keys(SIGNALS)
+export const FAULT_NAMES = [...Object.keys(PARTITIONS), ...SIGNAL_NAMES]
 
 /**
  * Yields faults without end. Partitions and signals alternate, so that a short run has both, and each fault occurs before any of its sort repeats.
@@ -99,7 +100,7 @@ export function* scheduleOf(random, names) {
 /**
  * Resolves once the fault has ended.
  *
- * @param {import('./deployment.js').Deployment} deployment
+ * @param {import('./deployment.js').Deployment | import('./shared-deployment.js').SharedDeployment} deployment
  * @param {Fault} fault
  * @param {(line: string) => void} onBegin called with a description, just before each signal or cut
  * @returns {Promise<number | undefined>} for a partition, the bytes that it held back
@@ -108,9 +109,11 @@ export async function inflict(deployment, fault, onBegin) {
   const { nodes, applications, network } = deployment
   const node = (fault.isAimed && (await deployment.maybeCoordinator())) || nodes[fault.node]
   const others = nodes.filter((other) => other !== node)
-  const targets = { node, others, application: applications[fault.application], applications }
+  // In a shared log, the node is one of the applications.
+  const application = applications[fault.application] === node ? others[0] : applications[fault.application]
+  const targets = { node, others, application, applications }
   const silentMs = Math.round(SILENT_MS_MIN + fault.length * (SILENT_MS_MAX - SILENT_MS_MIN))
-  if (fault.name in PARTITIONS) {
+  if (network !== undefined && fault.name in PARTITIONS) {
     const { directions, text } = PARTITIONS[fault.name](targets)
     onBegin(`${fault.name}: no traffic ${text} for ${silentMs} ms`)
     return network.partition(directions, silentMs)

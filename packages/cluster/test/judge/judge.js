@@ -8,7 +8,8 @@ import { Deployment } from './deployment.js'
 import { inflict } from './faults.js'
 import { nowUs, readCalls } from './history.js'
 import { buildCellChecker } from './porcupine.js'
-import { ANSWERS_MIN, judgeHistory, NoVerdict } from './verdict.js'
+import { SharedDeployment } from './shared-deployment.js'
+import { ANSWERS_MIN, judgeHistory } from './verdict.js'
 import { openCells, openTopics } from './workload.js'
 
 /** @typedef {import('./history.js').History} History */
@@ -35,10 +36,10 @@ export class Judge {
   #onFault = () => {}
 
   /** @param {string} directory for data, logs and histories @param {(line: string) => void} log */
-  constructor(directory, log) {
+  constructor(directory, log, isShared = false) {
     this.#directory = directory
     this.#log = log
-    this.#deployment = new Deployment(directory, (error) => this.#onFault(error))
+    this.#deployment = new (isShared ? SharedDeployment : Deployment)(directory, (error) => this.#onFault(error))
   }
 
   /**
@@ -84,12 +85,14 @@ export class Judge {
     // If the stage or the job never catches up, judge the history all the same: its anomalies say more than the timeout.
     const lateness = await until(() => maybeLate(topics)).catch((error) => error)
     const history = { ...calls, cells: [...calls.cells, ...finalReads], final: await readTopics(topics) }
+    // Or this process would take over the log.
+    if (deployment instanceof SharedDeployment) await walrus.close()
     deployment.kill()
     writeFileSync(path.join(this.#directory, 'history.json'), JSON.stringify(history))
     if (lateness !== undefined) this.#log(lateness.message)
     const lines = await judgeHistory(history, checkCells, this.#directory)
     if (lateness !== undefined) throw lateness
-    return [...this.#checkFaults(heldBytes), ...lines]
+    return [...deployment.checkFaults(heldBytes), ...lines]
   }
 
   /** @param {string} kind @returns {number[]} by application */
@@ -150,21 +153,6 @@ export class Judge {
     for (const application of applications) application.send({})
     await until(() => (this.#finished < applications.length ? 'a call of an application has not ended' : undefined))
     await pause(SETTLE_MS)
-  }
-
-  /** Requires that the partitions were real. @param {(number | undefined)[]} heldBytes */
-  #checkFaults(heldBytes) {
-    const { network } = this.#deployment
-    const partitions = heldBytes.filter((bytes) => bytes !== undefined)
-    const [bypass] = network.bypasses()
-    if (bypass !== undefined) throw new NoVerdict(`a connection bypassed the proxies: ${bypass}`)
-    if (network.threadConnections === 0) throw new NoVerdict('the proxies recognized no connection of a thread')
-    if (partitions.length > 0 && Math.max(...partitions) === 0) throw new NoVerdict('no partition cut any traffic')
-    const connections = Object.entries(network.connections).map(([kind, count]) => `${count} ${kind}`)
-    return [
-      `${heldBytes.length - partitions.length} faults by signal, and ${partitions.length} partitions that held back ${partitions.reduce((sum, bytes) => sum + bytes, 0)} bytes: every application recovered from each`,
-      `connections by port: ${connections.join(', ')}; ${network.threadConnections} came from threads, and none bypassed the proxies`,
-    ]
   }
 }
 

@@ -1,0 +1,35 @@
+// Mutation rules for what a shared log keeps through a takeover.
+
+import { foundIn } from './world-rule.mjs'
+
+const simulated = foundIn('shared/simulation', 'shared log: ').bind(undefined, 'loses, doubles and reorders nothing')
+const takeover = foundIn('shared/takeover', 'shared log: ')
+
+/** @type {import('./world-rule.mjs').WorldRule[]} */
+export const SHARED_LOG_RULES = [
+  simulated('recovery rebuilds the sequences of other processes', [
+    'log/raw/served-topic',
+    '«await this.#hooks.prepare(place)»',
+    'undefined',
+  ]),
+  simulated('a resent batch gets its offset from the files', [
+    'log/raw/served-topic',
+    'stored(«offset ?? outcome»)',
+    'outcome',
+  ]),
+  simulated('only a batch with none in flight before it may skip sequences', [
+    'log/raw/served-topic',
+    'maySkip: «isFirst» &&',
+    'true',
+  ]),
+  takeover('a fence outlasts its owner', 'fences are stored for each partition', [
+    'log/producers/producer-registry',
+    '«!offsets.includes(null)»',
+    'true',
+  ]),
+  takeover('has not heard of a deletion', 'a reader checks the topic of each file that it opens', [
+    'log/shared/segment-readers',
+    '«topics.get(topic).createdMs !== createdMs»',
+    'false',
+  ]),
+]
