@@ -397,6 +397,7 @@ export { looksSecret, printable, printableLines, shown } from './shown.js'
 export { BoundedFileSystem } from './storage/bounded-file-system.js'
 export {
   type DirectoryLock,
+  fileIdOf,
   isDirectoryShared,
   isSharedLock,
   LOCK_FILE,

@@ -12,7 +12,7 @@ const STATS_MS = 1000
 
 /** Why a process is no longer the owner. */
 export type OwnerEnd =
-  /** It closed the log, or made way for a preferred process. With `error`, its files did not close cleanly. */
+  /** It closed the log, or made way for a preferred process or a new socket. With `error`, its files did not close cleanly. */
   | { reason: 'closed' | 'yielded'; error?: unknown }
   /** It could not open the files, or a writer failed for good. */
   | { reason: 'failed'; error: unknown }
@@ -62,7 +62,10 @@ export class Owner implements SessionOwner {
     let log: OwnedLog
     try {
       // Listen first, so that the other processes can tell a long recovery from an owner that does not run.
-      this.#stopListening = await this.#machine.listen((channel) => this.accept(channel, false))
+      this.#stopListening = await this.#machine.listen(
+        (channel) => this.accept(channel, false),
+        () => void this.close({ reason: 'yielded' }),
+      )
       log = await this.#machine.openLog({
         lock: { release: () => this.#release() },
         onEvent: (event) => this.#onEvent(event),

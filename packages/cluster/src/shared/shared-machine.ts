@@ -23,8 +23,8 @@ export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after'>
   own(): DirectoryLock
   /** The process id of the holder of the owner's lock, or 0. */
   ownerPid(): number
-  /** Only for the owner. Resolves to a function that stops listening. */
-  listen(accept: (channel: Channel) => void): Promise<() => void>
+  /** Only for the owner. Resolves to a function that stops listening. Calls `onLost` if others can no longer find the socket. */
+  listen(accept: (channel: Channel) => void, onLost: () => void): Promise<() => void>
   /** Resolves to undefined if no process listens. */
   connect(): Promise<Channel | undefined>
   /** Makes `consumers` list this process, until it ends or closes the log. */

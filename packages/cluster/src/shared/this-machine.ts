@@ -10,8 +10,11 @@ import fs from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
+// Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
+import { ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
+  fileIdOf,
   freeOwnBytes,
   LOCK_FILE,
   lockHolder,
@@ -36,10 +39,8 @@ const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EAGAIN']
 /** The errors of `bind` on a file system without sockets. */
 const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
 
-/** Short scripts end before this. */
-const PRELOAD_MS = 300
-
-const loadServedLog = () => import('@walrus-log/actors/internal/log/raw/served-log.js')
+/** How often the owner checks that its socket's file is still there. */
+const SOCKET_CHECK_MS = 1000
 
 export function machineOf(data: SharedLogData): SharedMachine {
   const { directory } = data
@@ -47,8 +48,11 @@ export function machineOf(data: SharedLogData): SharedMachine {
   const id = randomUUID()
   const ownFile = path.join(folder, id + PROCESS_SUFFIX)
   let registered: number | undefined
-  // Load the owner's code beforehand, so that a takeover is quick.
-  setTimeout(() => loadServedLog().catch(() => {}), PRELOAD_MS).unref()
+  const sameDirectory = (): string => {
+    if (fileIdOf(directory) === data.directoryId) return directory
+    const message = `${directory} was moved, deleted or replaced while it was open; close the log and open it again`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'directory' })
+  }
   return {
     pid: process.pid,
     process: id,
@@ -58,10 +62,10 @@ export function machineOf(data: SharedLogData): SharedMachine {
       const timer = setTimeout(action, ms).unref()
       return { cancel: () => clearTimeout(timer) }
     },
-    own: () => ownSharedDirectory(directory),
+    own: () => ownSharedDirectory(sameDirectory()),
     ownerPid: () => lockHolder(directory) ?? 0,
-    listen: (accept) => listen(directory, accept),
-    connect: () => connect(directory),
+    listen: (accept, onLost) => listen(directory, accept, onLost),
+    connect: async () => connect(sameDirectory()),
     register() {
       registered ??= lockNewFile(ownFile)
     },
@@ -70,10 +74,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
         .readdirSync(folder)
         .filter((name) => name.endsWith(PROCESS_SUFFIX) && isLockedElseRemove(path.join(folder, name)))
         .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
-    async openLog(hooks) {
-      const { ServedLog } = await loadServedLog()
-      return ServedLog.open(data, hooks)
-    },
+    openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
       if (registered === undefined) return
       fs.rmSync(ownFile, { force: true })
@@ -120,11 +121,13 @@ function socketPath(directory: string): { path: string; release(): void } {
   return { path: path.join(temporary, 'log', SOCKET_FILE), release: () => fs.rmSync(temporary, { recursive: true }) }
 }
 
-async function listen(directory: string, accept: (channel: Channel) => void): Promise<() => void> {
+async function listen(directory: string, accept: (channel: Channel) => void, onLost: () => void): Promise<() => void> {
   const place = socketPath(directory)
   const server = net.createServer((socket) => accept(channelOf(socket)))
   server.maxConnections = PROCESSES_MAX
+  let check: NodeJS.Timeout | undefined
   const stop = (): void => {
+    clearInterval(check)
     // This also removes the socket's file, by its path.
     server.close()
     place.release()
@@ -136,6 +139,9 @@ async function listen(directory: string, accept: (channel: Channel) => void): Pr
     const { mode, uid, gid } = fs.statSync(path.join(directory, LOCK_FILE))
     fs.chmodSync(place.path, mode & 0o666)
     giveAway(place.path, uid, gid)
+    const file = path.join(directory, SHARED_FOLDER, SOCKET_FILE)
+    const id = fileIdOf(file)
+    check = setInterval(() => fileIdOf(file) === id || onLost(), SOCKET_CHECK_MS).unref()
   } catch (cause) {
     stop()
     if (!NO_SOCKETS.includes(systemErrorCode(cause))) throw cause

@@ -184,7 +184,14 @@ export class OneHost {
       },
       consumers: () => [...this.#consumers],
       openLog: async (hooks) => {
-        const data = { root: ROOT, directory: '', timeoutMs: TIMEOUT_MS, options, credentialsChannel: undefined }
+        const data = {
+          root: ROOT,
+          directory: '',
+          directoryId: undefined,
+          timeoutMs: TIMEOUT_MS,
+          options,
+          credentialsChannel: undefined,
+        }
         const log = await ServedLog.open(data, hooks, this.#hosts.host)
         this.isOpening = false
         return log

@@ -3,10 +3,11 @@ import fs from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
 import { Walrus } from '@walrus-log/actors'
-import { lockDirectory, ownSharedDirectory, shareDirectory } from '@walrus-log/core'
+import { fileIdOf, lockDirectory, ownSharedDirectory, shareDirectory } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
 import { commonVersion, GREETING_BYTES_MAX, VERSIONS } from '#cluster/shared/protocol.js'
+import { machineOf } from '#cluster/shared/this-machine.js'
 import { valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { openShared } from './sharers.js'
@@ -40,9 +41,43 @@ test('a plain open is refused between two owners', () => {
 
 test('deleting the lock files admits no second owner', async () => {
   const directory = temporaryDirectory()
-  await openShared(directory)
+  fs.mkdirSync(path.join(directory, 'default'))
+  onTestFinished(ownSharedDirectory(path.join(directory, 'default')).release)
   for (const name of ['LOCK', '.shared']) fs.rmSync(path.join(directory, 'default', name), { recursive: true })
   await expect(openShared(directory, { shared: { timeoutMs: 100 } })).rejects.toMatchObject({ code: 'LOCKED' })
+})
+
+test.each(['.shared/socket', '.shared'])('a new process gets in after %s was deleted', async (name) => {
+  const directory = temporaryDirectory()
+  const first = await (await openShared(directory)).topic('t', { codec: 'json' })
+  await first.append('before')
+  fs.rmSync(path.join(directory, 'default', name), { recursive: true })
+  await (await (await openShared(directory)).topic('t')).append('new')
+  await first.append('after')
+  expect(await valuesOf(first)).toEqual(['before', 'new', 'after'])
+})
+
+test('the owner keeps serving after the link by which it opened the log was removed', async () => {
+  const [directory, link] = [temporaryDirectory(), path.join(temporaryDirectory(), 'data')]
+  fs.symlinkSync(directory, link)
+  await (await openShared(link)).topic('t', { codec: 'json' })
+  const other = await openShared(directory)
+  fs.rmSync(link)
+  await (await other.topic('t')).append('kept')
+  expect(await valuesOf(await other.topic('t'))).toEqual(['kept'])
+  expect(await other.topics()).toHaveLength(1)
+})
+
+test('a process neither takes over nor joins another directory that has replaced its own', async () => {
+  const directory = path.join(temporaryDirectory(), 'log')
+  fs.mkdirSync(directory)
+  const machine = machineOf({ directory, directoryId: fileIdOf(directory) } as Parameters<typeof machineOf>[0])
+  machine.own().release()
+  fs.renameSync(directory, `${directory}.old`)
+  fs.mkdirSync(directory)
+  expect(() => machine.own()).toThrow(/replaced/)
+  await expect(machine.connect()).rejects.toThrow(/replaced/)
+  expect(fs.readdirSync(directory)).toEqual([])
 })
 
 test('an owner whose socket cannot be reached, as on another host, is named', async () => {

@@ -65,6 +65,16 @@ export function isDirectoryShared(directory: string): boolean {
   }
 }
 
+/** Differs once the path leads to another file. `undefined` if it leads to none. */
+export function fileIdOf(file: string): string | undefined {
+  try {
+    const { dev, ino } = fs.statSync(file, { bigint: true })
+    return `${dev}:${ino}`
+  } catch {
+    return undefined
+  }
+}
+
 type Keep = (descriptor: number) => number
 
 /** The descriptors that `take` passes to `keep` are closed when it throws, or else on release. */

@@ -8,6 +8,7 @@ import {
   answerCall,
   type CallMessage,
   decodeError,
+  fileIdOf,
   NodeFileSystem,
   type PartitionSize,
   processWarning,
@@ -48,11 +49,13 @@ const TIMEOUT_MS_DEFAULT = 30_000
 
 export async function hostSharedLog(root: string, given: FilledLogOptions): Promise<HostedLog> {
   const module = requireShareable(root, given)
-  const location = await locateLog(root, given)
-  const directory = directoryOf(location)
-  await files.mkdir(directory, { recursive: true }).catch((cause) => {
-    throw directoryError(directory, cause)
+  const named = await locateLog(root, given)
+  await files.mkdir(directoryOf(named), { recursive: true }).catch((cause) => {
+    throw directoryError(directoryOf(named), cause)
   })
+  // A deploy may remove the link by which this process came here, while it still writes for the others.
+  const location = { ...named, root: await files.realpath(named.root) }
+  const directory = directoryOf(location)
   requireNoNodeFolder(new NodeFileSystem(), directory)
   const lock = await waitForLock(directory, given.lockWaitMs, shareDirectory)
   let credentials: BroadcastChannel | undefined
@@ -131,8 +134,9 @@ function dataOf(location: LogLocation, credentialsChannel: string | undefined): 
   const { shared, store, onEvent: _, ...options } = location.options
   const sent = credentialsChannel === undefined ? store : { ...(store as object), credentials: undefined }
   return {
-    root: path.resolve(location.root),
+    root: location.root,
     directory: directoryOf(location),
+    directoryId: fileIdOf(directoryOf(location)),
     timeoutMs: (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT,
     options: { ...options, shared: false, store: sent },
     credentialsChannel,

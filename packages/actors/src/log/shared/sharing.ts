@@ -13,6 +13,8 @@ export interface SharedLogData {
   root: string
   /** The namespace's directory. */
   directory: string
+  /** Its `fileIdOf` when the log was opened. */
+  directoryId: string | undefined
   timeoutMs: number
   /** The options with which this process opens the files. They contain no functions. */
   options: FilledLogOptions
