@@ -151,6 +151,7 @@ const calls: Record<string, (unset: object) => unknown> = {
     const { consoleHandler } = await import('../../../../dist/index.js')
     consoleHandler(logOf() as never, { ...unset, authorize: () => false })
   },
+  'LogOptions.shared': async (shared) => (await Walrus.open(temporaryDirectory(), { shared })).close(),
   RecordFilter: searched,
   SearchOptions: searched,
   FindOptions: async (unset) => {

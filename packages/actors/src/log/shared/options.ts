@@ -49,11 +49,14 @@ export type LogOptions = {
   namespace?: string | undefined
   /** Opens the log for reading, whether or not another process is writing it. Takes no lock and changes nothing. */
   readOnly?: boolean | undefined
-  /**
-   * Lets any number of processes on this host open the log for writing. All of them must pass it. `timeoutMs` is how long a call waits
-   * while no process answers for the log (default: 30,000). Default: false.
-   */
-  shared?: boolean | { timeoutMs?: number | undefined } | undefined
+  /** Lets any number of processes on this host open the log for writing. All of them must pass it. Default: false. */
+  shared?:
+    | boolean
+    | {
+        /** How long a call waits while no process answers for the log, in milliseconds. Default: 30,000. */
+        timeoutMs?: number | undefined
+      }
+    | undefined
   /** How long to wait for another process or host to release the log before failing with `LOCKED`, in milliseconds. Default: 0. */
   lockWaitMs?: number | undefined
   /**
