@@ -1,3 +1,6 @@
+/** The longest delay of a timer. Node treats a longer one as 1 ms. */
+export const TIMER_MS_MAX = 2 ** 31 - 1
+
 /** Time and randomness. Code that runs in simulations uses this interface, or a subset of it, instead of the globals. */
 export interface Clock {
   /** Monotonic milliseconds. */

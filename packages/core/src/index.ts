@@ -34,7 +34,7 @@ export {
   remoteOf,
 } from './calls.js'
 export { checkOptions, invalidOption, unknownOption, unreadableOptions } from './check-options.js'
-export type { Clock, Timer } from './clock.js'
+export { type Clock, TIMER_MS_MAX, type Timer } from './clock.js'
 export { clusterTimeoutError, type MissingNodes } from './cluster-timeout.js'
 export {
   type CompactionOptions,
@@ -402,6 +402,7 @@ export {
   isSharedLock,
   LOCK_FILE,
   lockDirectory,
+  lockTemporaryFile,
   ownSharedDirectory,
   SHARED_FOLDER,
   shareDirectory,

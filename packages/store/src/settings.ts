@@ -2,7 +2,7 @@
 
 import { createSecretKey, type KeyObject, randomUUID } from 'node:crypto'
 import { isIP } from 'node:net'
-import { shown, WalrusError } from '@walrus-log/core'
+import { shown, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
 import { newRequestCounters, type RequestCounters } from './request-counts.js'
 
 export interface Credentials {
@@ -65,7 +65,6 @@ const LEASE_MS_DEFAULT = 30_000
 const TIMEOUT_MS_DEFAULT = 30_000
 const HOUR_MS = 3_600_000
 const GRACE_MS_MAX = 30 * 24 * HOUR_MS
-const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** S3 allows keys of 1,024 bytes. The rest is reserved for topic and file names. */
 const PREFIX_BYTES_MAX = 512
 
@@ -98,7 +97,7 @@ export function storeSettings(option: unknown, env: Environment = process.env): 
     everyMs: checkMs(given('everyMs'), HOUR_MS) ?? EVERY_MS_DEFAULT,
     graceMs: checkMs(given('graceMs'), GRACE_MS_MAX) ?? GRACE_MS_DEFAULT,
     leaseMs: checkMs(given('leaseMs'), HOUR_MS) ?? LEASE_MS_DEFAULT,
-    timeoutMs: checkMs(given('timeoutMs'), TIMEOUT_MS_MAX) ?? TIMEOUT_MS_DEFAULT,
+    timeoutMs: checkMs(given('timeoutMs'), TIMER_MS_MAX) ?? TIMEOUT_MS_DEFAULT,
     requests: newRequestCounters(),
   })
 }

@@ -1,6 +1,5 @@
-import { checkOptions } from '@walrus-log/core'
+import { checkOptions, TIMER_MS_MAX } from '@walrus-log/core'
 import { type CloseOptions, closeOptions } from './system-options.js'
-import { TIMER_MS_MAX } from './threads/evented-loop.js'
 
 /** Returns the deadline, capped at the longest timer delay (about 25 days). Throws `INVALID_ARGUMENT`. */
 export const deadlineOf = (options: CloseOptions): number =>

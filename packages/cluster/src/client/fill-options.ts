@@ -1,5 +1,13 @@
 import type { OpenOptions } from '@walrus-log/actors'
-import { checkOptions, invalidOption, isAbortSignal, isUint8Array, looksSecret, PARTITIONS_MAX } from '@walrus-log/core'
+import {
+  checkOptions,
+  invalidOption,
+  isAbortSignal,
+  isUint8Array,
+  looksSecret,
+  PARTITIONS_MAX,
+  TIMER_MS_MAX,
+} from '@walrus-log/core'
 import { addressOf } from '../net/addresses.js'
 import type { Address } from '../net/wire/messages.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.js'
@@ -12,8 +20,6 @@ import type { ConnectOptions, JoinOptions, NodeLogLine, TlsOptions } from './clu
 
 /** The default timeout, which is long enough for a failover or a node restart. */
 const TIMEOUT_MS = 30_000
-/** The longest delay that a timer supports. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 const integer = (min: number, max: number, given: number) => z.int().min(min).max(max).default(given)
 const callback = <Argument>() =>
@@ -46,7 +52,7 @@ const CONFIDENTIAL = ['token', 'tokenFile', 'secret', 'secretFile', 'tls', 'tlsK
 
 const connectOptions = z.strictObject({
   signal: z.custom<AbortSignal>(isAbortSignal).optional().describe('an AbortSignal'),
-  timeoutMs: integer(1, TIMEOUT_MS_MAX, TIMEOUT_MS),
+  timeoutMs: integer(1, TIMER_MS_MAX, TIMEOUT_MS),
   // Validated by the actor system.
   actors: z.custom<OpenOptions['actors']>().optional(),
   onEvent: callback<Parameters<NonNullable<OpenOptions['onEvent']>>[0]>(),

@@ -65,6 +65,24 @@ export function isDirectoryShared(directory: string): boolean {
   }
 }
 
+/** Creates and locks a file, which `release` removes. Returns undefined if it is locked. Only the holder of its lock may remove such a file. */
+export function lockTemporaryFile(file: string): DirectoryLock | undefined {
+  for (;;) {
+    const descriptor = fs.openSync(file, 'a')
+    const isLocked = tryLockFile(descriptor)
+    // The last holder may have removed the file since it was opened.
+    if (isLocked && fs.fstatSync(descriptor).nlink > 0)
+      return {
+        release() {
+          fs.rmSync(file, { force: true })
+          fs.closeSync(descriptor)
+        },
+      }
+    fs.closeSync(descriptor)
+    if (!isLocked) return undefined
+  }
+}
+
 /** Differs once the path leads to another file. `undefined` if it leads to none. */
 export function fileIdOf(file: string): string | undefined {
   try {

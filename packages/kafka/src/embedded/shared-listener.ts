@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { WalrusHandle } from '@walrus-log/actors'
 import type { OwnerState, Ownership } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { systemErrorCode, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
 import { advertised, type ListenerSettings } from './options.js'
 
 interface Listener {
@@ -22,7 +22,6 @@ const RETRY_MS = 200
 const FIRST_ATTEMPTS = 5
 /** How long `close` waits for the requests in flight. */
 const CLOSE_MS_MAX = 10_000
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Resolves when this process listens, or the owner has a listener of its own. */
 export function listenInOwner(

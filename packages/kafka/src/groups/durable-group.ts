@@ -3,7 +3,7 @@
 // Requests run one at a time. Those that arrive during a write run together afterwards, and share the next write.
 // After any failure the group is dropped from memory, and the next request reloads it from the store.
 
-import { type Clock, GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
+import { type Clock, GROUP_RECORD_BYTES_MAX, shown, TIMER_MS_MAX } from '@walrus-log/core'
 import { BackendError } from '../backend.js'
 import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -45,8 +45,6 @@ const CLAIM_ERRORS: Readonly<Record<GroupRefusal, number>> = {
   reserved: ErrorCode.INVALID_GROUP_ID,
   invalid: ErrorCode.INVALID_GROUP_ID,
 }
-
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Thrown to drop the group from memory and fail its pending requests with `errorCode`. */
 class Dropped extends Error {

@@ -1,5 +1,12 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { isWalrusError, processWarning, STAGING_TOPIC, type TopicConfig, WalrusError } from '@walrus-log/core'
+import {
+  isWalrusError,
+  processWarning,
+  STAGING_TOPIC,
+  TIMER_MS_MAX,
+  type TopicConfig,
+  WalrusError,
+} from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import {
   HEADER_SCRATCH_AT,
@@ -27,8 +34,6 @@ const SCRATCH_RETENTION = { bytes: 1 }
 const CHECK_MS_MAX = 500
 /** The minimum time allowed for the last commit, so that it is attempted even if closing has used up the time limit. */
 const LAST_COMMIT_MS_MIN = 1000
-
-const WAIT_MS_MAX = 2 ** 31 - 1
 
 /** Delivers notices to the store thread, and replays the open topics to its replacement after a restart. */
 class Notices {
@@ -84,7 +89,7 @@ export class HostStore {
     this.#waits = new StoreWaits(store.url, store.timeoutMs)
     this.#checkMs = Math.ceil(Math.min(store.timeoutMs / 4, CHECK_MS_MAX))
     this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs).unref()
-    Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, WAIT_MS_MAX))
+    Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, TIMER_MS_MAX))
     Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(isScratch))
     // Use compare-and-swap, because the store thread may already have been fenced.
     Atomics.compareExchange(memory.words, HEADER_STORE_AT, STORE_NONE, STORE_OPEN)
@@ -209,7 +214,7 @@ export class HostStore {
     Atomics.store(
       this.#memory.words,
       HEADER_STORE_WAIT_MS_AT,
-      this.#waits.hasTimedOut ? 0 : Math.min(waitMs, WAIT_MS_MAX),
+      this.#waits.hasTimedOut ? 0 : Math.min(waitMs, TIMER_MS_MAX),
     )
     // Wake the writers, which reject the appends that have timed out.
     for (const shared of lagging) shared.callForStore()

@@ -1,3 +1,4 @@
+import { TIMER_MS_MAX } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { KeepAlive, notifyAll, waitWhile } from '../../runtime/lanes/doorbell.js'
 import { DOORBELL_AWAKE, DOORBELL_SLEEPING } from '../../runtime/memory/layout.js'
@@ -13,8 +14,6 @@ import { PollCredit } from './poll-credit.js'
 const TURN_MS_MAX = 1
 /** The number of polling steps (about 20 µs) between iterations of the event loop. */
 const POLL_STEPS = 1500
-/** The longest timeout that Node supports. It treats a longer one as 1 ms. */
-export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
  * A loop that shares its thread with the event loop, and waits on the doorbell without blocking. Turns run as consecutive microtasks, so

@@ -7,6 +7,7 @@ import {
   OPEN_RECORDS_MAX,
   processWarning,
   shown,
+  TIMER_MS_MAX,
   WalrusError,
 } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
@@ -73,8 +74,6 @@ export type StopOptions = CallOptions & {
   deadlineMs?: number | undefined
 }
 
-/** The longest delay that `setTimeout` accepts. */
-export const TIMER_MS_MAX = 2 ** 31 - 1
 /** A year. */
 const PAUSE_MS_MAX = 365 * 24 * 3_600_000
 const PAUSE_WORDS = `a number of milliseconds from 0 to ${PAUSE_MS_MAX}`

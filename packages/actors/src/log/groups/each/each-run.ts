@@ -1,4 +1,11 @@
-import { CallDeadlines, type Checkpoint, type Delivery, RetryScheduler, WalrusError } from '@walrus-log/core'
+import {
+  CallDeadlines,
+  type Checkpoint,
+  type Delivery,
+  RetryScheduler,
+  TIMER_MS_MAX,
+  WalrusError,
+} from '@walrus-log/core'
 import { loadPart } from '../../../runtime/load-part.js'
 import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../../runtime/timers.js'
 import { tracedHandler } from '../../../runtime/tracing/records.js'
@@ -13,7 +20,7 @@ import { DeadLetters, letterHeaders } from '../dead-letters.js'
 import type { PartitionWatch } from '../partition-watch.js'
 import { Call, CallSignals } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
-import { type Deliver, type FilledEachOptions, TIMER_MS_MAX } from './each-options.js'
+import type { Deliver, FilledEachOptions } from './each-options.js'
 import type { TransformRun } from './transform-run.js'
 
 /** The parts of the consumer that `each` uses. */
