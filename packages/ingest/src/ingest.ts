@@ -1,15 +1,14 @@
-import { closeSync, existsSync, openSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
-import { type OpenOptions, type Topic, Walrus } from '@walrus-log/actors'
+import type { Topic, Walrus } from '@walrus-log/actors'
 import {
   type Codec,
   type DirectoryLock,
-  isSharedLock,
   isWalrusError,
+  lockTemporaryFile,
   maxOf,
   minOf,
   SHARED_FOLDER,
-  tryLockFile,
   usableCores,
   WalrusError,
 } from '@walrus-log/core'
@@ -22,6 +21,7 @@ import { wholeLinesBytes } from './feed/last-line.js'
 import { type Format, nameUnpacked } from './format.js'
 import { findInputs, flightsInput, type Input, unpacked } from './input.js'
 import type { Layout } from './layout.js'
+import { openOrJoin } from './open-or-join.js'
 import {
   type CREDENTIALS,
   type FilledIngestOptions,
@@ -115,7 +115,13 @@ async function ingestInputs(
   const walrus =
     options.walrus ??
     (await (cluster === undefined
-      ? openOrJoin(dir, { store, durability, namespace, onEvent: hooks.onEvent }, isSmall ? 'inline' : 'threads')
+      ? openOrJoin(dir, {
+          store,
+          durability,
+          namespace,
+          onEvent: hooks.onEvent,
+          writers: isSmall ? 'inline' : 'threads',
+        })
       : connect(cluster, { timeoutMs, token, tokenFile, secret, secretFile, tls, signal: hooks.signal })))
   let notes: Notes | undefined
   let inUse: string | undefined
@@ -151,22 +157,11 @@ async function ingestInputs(
   }
 }
 
-/** Joins the log if applications share it. */
-function openOrJoin(dir: string | undefined, options: OpenOptions, writers: OpenOptions['writers']): Promise<Walrus> {
-  return Walrus.open(dir, { ...options, writers }).catch((error) => {
-    if (!isSharedLock(error)) throw error
-    return Walrus.open(dir, { ...options, shared: true })
-  })
-}
-
 /** Keeps the other processes of a shared log from ingesting files into the topic. Returns undefined if one of them does. */
 function lockAmongProcesses(directory: string, topic: string): DirectoryLock | undefined {
   const folder = join(directory, SHARED_FOLDER)
   if (!existsSync(folder)) return { release() {} }
-  const descriptor = openSync(join(folder, `${topic}.ingest`), 'a')
-  if (tryLockFile(descriptor)) return { release: () => closeSync(descriptor) }
-  closeSync(descriptor)
-  return undefined
+  return lockTemporaryFile(join(folder, `${topic}.ingest`))
 }
 
 /** The codec that all inputs share. Throws if they differ, or if `key` is set for plain lines. */

@@ -2,7 +2,7 @@
 
 import type { OpenOptions, Topic, Walrus } from '@walrus-log/actors'
 import { TextClient } from '@walrus-log/cluster/internal/text/text-client.js'
-import { isSharedLock, isWalrusError, WalrusError } from '@walrus-log/core'
+import { isWalrusError, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { parseAddress } from '../options/option-values.js'
 import type { Output } from '../output/output.js'
@@ -74,13 +74,8 @@ export async function openLog(options: CommonOptions, opening: Opening): Promise
     // Check that the log exists: a read-only open rejects an empty prefix, whereas a writer would create a log.
     if (isUrl(dir) && !readOnly && !create) await (await Walrus.open(dir, { namespace, readOnly: true })).close()
     const store = readOnly ? undefined : await storeOfDirectory(options)
-    const open = { namespace, readOnly, store, onEvent }
-    return Walrus.open(dir, { ...open, writers })
-      .catch((error) => {
-        if (!isSharedLock(error)) throw error
-        return Walrus.open(dir, { ...open, shared: true })
-      })
-      .catch(explainLock)
+    const { openOrJoin } = await import('@walrus-log/ingest/internal/open-or-join.js')
+    return openOrJoin(dir, { namespace, readOnly, store, onEvent, writers }).catch(explainLock)
   }
   await requireListener(cluster)
   const { Cluster } = await import('@walrus-log/cluster/internal/client/cluster.js')
