@@ -14,17 +14,19 @@ import path from 'node:path'
 import { ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
+  type DirectoryLock,
   fileIdOf,
   freeOwnBytes,
   LOCK_FILE,
   lockHolder,
+  lockTemporaryFile,
   ownSharedDirectory,
   SHARED_FOLDER,
   systemErrorCode,
   tryLockFile,
   WalrusError,
 } from '@walrus-log/core'
-import { decodeMessage, FRAME_BYTES_MAX, writeMessage } from '../net/wire/binary-protocol.js'
+import { decodeLocal, FRAME_BYTES_MAX, writeLocal } from '../net/wire/binary-protocol.js'
 import { FrameReader } from '../net/wire/frame-reader.js'
 import { GatheredWrites } from '../net/wire/gathered-writes.js'
 import { GREETING_BYTES_MAX, PROCESSES_MAX } from './protocol.js'
@@ -47,7 +49,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
   const folder = path.join(directory, SHARED_FOLDER)
   const id = randomUUID()
   const ownFile = path.join(folder, id + PROCESS_SUFFIX)
-  let registered: number | undefined
+  let registered: DirectoryLock | undefined
   const sameDirectory = (): string => {
     if (fileIdOf(directory) === data.directoryId) return directory
     const message = `${directory} was moved, deleted or replaced while it was open; close the log and open it again`
@@ -67,7 +69,8 @@ export function machineOf(data: SharedLogData): SharedMachine {
     listen: (accept, onLost) => listen(directory, accept, onLost),
     connect: async () => connect(sameDirectory()),
     register() {
-      registered ??= lockNewFile(ownFile)
+      // An owner may take the file for a leftover, and hold its lock for a moment.
+      while (registered === undefined) registered = lockTemporaryFile(ownFile)
     },
     consumers: () =>
       fs
@@ -76,20 +79,9 @@ export function machineOf(data: SharedLogData): SharedMachine {
         .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
     openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
-      if (registered === undefined) return
-      fs.rmSync(ownFile, { force: true })
-      fs.closeSync(registered)
+      registered?.release()
       registered = undefined
     },
-  }
-}
-
-/** An owner may remove the file as a leftover before it is locked. Then this tries again. */
-function lockNewFile(file: string): number {
-  for (;;) {
-    const descriptor = fs.openSync(file, 'a')
-    if (tryLockFile(descriptor) && fs.fstatSync(descriptor).nlink > 0) return descriptor
-    fs.closeSync(descriptor)
   }
 }
 
@@ -185,7 +177,7 @@ function receive(frames: FrameReader, chunk: Buffer, onMessage: (message: unknow
   let isChunkInUse = false
   frames.add(chunk)
   for (let body = frames.next(); body !== undefined; body = frames.next()) {
-    const message = decodeMessage(body)
+    const message = decodeLocal(body)
     frames.bytesMax = FRAME_BYTES_MAX
     onMessage(message)
     const isAppend = Array.isArray(message) && message[0] === 'call' && message[2] === 'append'
@@ -205,7 +197,7 @@ function channelOf(socket: net.Socket): Channel {
   return {
     send(message) {
       if (!socket.writable) return
-      writeMessage(socket, message)
+      writeLocal(socket, message)
       writes.gather()
     },
     listen(onMessage, onEnd) {

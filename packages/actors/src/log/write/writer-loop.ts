@@ -48,6 +48,9 @@ import { PartitionWriter } from './partition-writer.js'
 import { ReadyBits } from './ready-bits.js'
 import { type WalThresholds, WriterWal } from './writer-wal.js'
 
+/** After this many spins in vain, only one in this many is tried. Callers that reach the writer through another thread usually come too late. */
+const SPIN_MISSES_MAX = 16
+
 export interface WriterLoopOptions {
   memory: SharedMemory
   writer: number
@@ -157,10 +160,15 @@ export class WriterLoop {
   /** Returns after the host has sent `stop` and all accepted batches are settled. */
   run(): void {
     const hasWork = (): boolean => this.#ready.hasAny || this.#hasControl()
+    let misses = 0
     for (;;) {
       if (this.turn()) continue
       if (this.isStopping) break
-      if (this.#hasSynced && spinForWork(hasWork)) continue
+      if (this.#hasSynced) {
+        const isSpinWorthwhile = misses < SPIN_MISSES_MAX || misses % SPIN_MISSES_MAX === 0
+        misses = isSpinWorthwhile && spinForWork(hasWork) ? 0 : misses + 1
+        if (misses === 0) continue
+      }
       this.#hasSynced = false
       sleepUntilRung(this.#memory.words, this.#at + WRITER_DOORBELL_AT, hasWork, this.sleepMsMax)
     }

@@ -77,6 +77,19 @@ function requireReceivable(message: NodeMessage, body: Buffer, loadBytes: number
   )
 }
 
+/** Like `writeMessage`, for a Unix socket, which damages nothing. Its checksum omits a large byte string, so read it with `decodeLocal`. */
+export function writeLocal(socket: Writable, message: unknown): void {
+  const split = splitLoad(message)
+  if (split === undefined) socket.write(encodeMessage(message))
+  else writeInPlace(socket, headOf(packr.pack(split.rest), split.load, true), split.load)
+}
+
+/** Like `decodeMessage`, but does not verify the checksum. */
+export function decodeLocal(body: Buffer | 'refused'): unknown {
+  if (body === 'refused') throw notAMessage()
+  return packr.unpack(body.subarray(4))
+}
+
 /** Like `writeMessage` to a node, but uses the short form if the message has one. The receiver must support short forms. */
 export function writeCompact(socket: Writable, message: NodeMessage): number {
   const head = message.to === 'copy' ? shortHeadOf(message) : undefined
@@ -137,14 +150,14 @@ function splitLoad(value: unknown): Split | undefined {
 }
 
 /** The frame up to the start of the payload. */
-function headOf(packedRest: Buffer, load: Uint8Array, isReplicated: boolean): Buffer {
+function headOf(packedRest: Buffer, load: Uint8Array, isLoadUnchecked: boolean): Buffer {
   const body = packedRest.subarray(0, -NO_BYTES.packedBytes)
   const head = Buffer.allocUnsafe(HEADER_BYTES + body.length + MANY_BYTES.headBytes)
   head.set(body, HEADER_BYTES)
   head.writeUInt32BE(load.length, head.writeUInt8(MANY_BYTES.tag, HEADER_BYTES + body.length))
   head.writeUInt32LE(head.length - 4 + load.length, 0)
   const checksum = crc32(head.subarray(HEADER_BYTES))
-  head.writeUInt32LE(isReplicated ? checksum : crc32(load, checksum), 4)
+  head.writeUInt32LE(isLoadUnchecked ? checksum : crc32(load, checksum), 4)
   return head
 }
 
