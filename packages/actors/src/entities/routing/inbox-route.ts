@@ -66,8 +66,8 @@ export class InboxRoute extends Route {
   #mayRepeat = true
 
   /** `id`: see `partitionId`. */
-  constructor(kernel: Kernel, log: EntityPartition, id: string) {
-    super(kernel)
+  constructor(kernel: Kernel, log: EntityPartition, id: string, takeoverMs?: number) {
+    super(kernel, takeoverMs)
     this.#id = id
     this.#log = log
     this.#sender = Math.floor(kernel.services.random() * 2 ** 52)

@@ -24,7 +24,7 @@ export class Routes {
     this.log = log
     this.#routes = log.partitions.map((partition, number) =>
       log.isShared
-        ? new InboxRoute(kernel, partition, partitionId(log, number))
+        ? new InboxRoute(kernel, partition, partitionId(log, number), log.takeoverMs)
         : new LocalRoute(kernel, shardName(log.name, number)),
     )
   }

@@ -55,6 +55,7 @@ export abstract class Route {
   open = 0
   readonly kernel: Kernel
   readonly #here: Address
+  readonly #timeoutMs: number
   #numberNext: number
   /** Open messages by key. Counting them slows down asks, so it is done only while many messages are open. */
   #openByKey: Map<string, number> | undefined
@@ -62,9 +63,11 @@ export abstract class Route {
   readonly #waiters = new Map<string, (() => void)[]>()
   readonly #idleWaiters: (() => void)[] = []
 
-  constructor(kernel: Kernel) {
+  /** `takeoverMs`: see `EntityLog`. */
+  constructor(kernel: Kernel, takeoverMs = 0) {
     const { services } = kernel
     this.kernel = kernel
+    this.#timeoutMs = Math.max(ASK_TIMEOUT_MS, takeoverMs)
     this.#here = kernel.addressOf(kernel.root)
     // A random start keeps the call numbers of different senders distinct.
     this.#numberNext = Math.floor(services.random() * 2 ** 52)
@@ -77,7 +80,7 @@ export abstract class Route {
     args: unknown[],
     mark: Mark,
     asker: Asker,
-    { timeout: timeoutMs = ASK_TIMEOUT_MS, signal, ownBytes }: SendOptions,
+    { timeout: timeoutMs = this.#timeoutMs, signal, ownBytes }: SendOptions,
     waiter?: string,
   ): void {
     const { kernel } = this

@@ -13,6 +13,8 @@ export interface EntityLog {
   readonly partitions: readonly EntityPartition[]
   /** Whether other processes may run the entity type too. All messages and answers then go through the log. */
   readonly isShared: boolean
+  /** How long the log's own calls wait for a takeover. An ask without a timeout waits at least as long. */
+  readonly takeoverMs?: number
   /** Joins the runners' group. `onChange` is called when the member's assignment may have changed. */
   join(onChange: () => void): Promise<Member>
 }

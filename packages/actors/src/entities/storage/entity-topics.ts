@@ -12,6 +12,7 @@ import { lookUpRecords, type RecordLookup } from '../../log/read/record-lookup.j
 import { checkReadOptions, type TopicOptions } from '../../log/shared/options.js'
 import type { Topic } from '../../log/topic.js'
 import { CODECS, EncodedHeaders } from '../../log/values/codec.js'
+import { HEADER_SHARED_TIMEOUT_MS_AT } from '../../runtime/memory/layout.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { ContextParts } from '../../system/kernel/context-types.js'
 import type { Settings } from '../entities-options.js'
@@ -61,6 +62,7 @@ export async function openEntityLog(
     name,
     id: `${name} ${events.config.createdMs}`,
     isShared: events.parts.client.isForwarded,
+    takeoverMs: events.parts.client.memory.words[HEADER_SHARED_TIMEOUT_MS_AT],
     partitions: Array.from({ length: partitions }, (_, partition) => ({
       events: new TopicPartition(events, partition),
       states: new TopicPartition(states, partition, STATES_BATCH_BYTES),

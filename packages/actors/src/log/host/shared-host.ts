@@ -16,11 +16,18 @@ import {
   remoteOf,
   requireNoNodeFolder,
   shareDirectory,
+  TIMER_MS_MAX,
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
-import { FORWARDED_TO_OWNER, HEADER_FORWARDED_AT, HEADER_STORE_AT, STORE_OPEN } from '../../runtime/memory/layout.js'
+import {
+  FORWARDED_TO_OWNER,
+  HEADER_FORWARDED_AT,
+  HEADER_SHARED_TIMEOUT_MS_AT,
+  HEADER_STORE_AT,
+  STORE_OPEN,
+} from '../../runtime/memory/layout.js'
 import { type Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
@@ -46,6 +53,9 @@ import { sizeByFiles } from './topic-stats.js'
 /** The relative paths of the destination's module: inside `walrus-log`, and in a sibling package. */
 const DESTINATIONS = ['../../../cluster/shared/destination.js', '../../../../cluster/dist/shared/destination.js']
 const TIMEOUT_MS_DEFAULT = 30_000
+
+const timeoutMsOf = ({ shared }: FilledLogOptions): number =>
+  (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT
 
 export async function hostSharedLog(root: string, given: FilledLogOptions): Promise<HostedLog> {
   const module = requireShareable(root, given)
@@ -131,13 +141,13 @@ function serveCredentials({ store }: FilledLogOptions): BroadcastChannel | undef
 }
 
 function dataOf(location: LogLocation, credentialsChannel: string | undefined): SharedLogData {
-  const { shared, store, onEvent: _, ...options } = location.options
+  const { store, onEvent: _, ...options } = location.options
   const sent = credentialsChannel === undefined ? store : { ...(store as object), credentials: undefined }
   return {
     root: location.root,
     directory: directoryOf(location),
     directoryId: fileIdOf(directoryOf(location)),
-    timeoutMs: (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT,
+    timeoutMs: timeoutMsOf(location.options),
     options: { ...options, shared: false, store: sent },
     credentialsChannel,
   }
@@ -161,6 +171,7 @@ export class SharedHost extends ForwardingHost {
     const { memory } = host
     this.#options = options
     memory.words[HEADER_FORWARDED_AT] = FORWARDED_TO_OWNER
+    memory.words[HEADER_SHARED_TIMEOUT_MS_AT] = Math.min(timeoutMsOf(options), TIMER_MS_MAX)
     if (options.store !== undefined) memory.words[HEADER_STORE_AT] = STORE_OPEN
   }
 

@@ -43,6 +43,8 @@ export const STORE_FENCED = 2
 export const HEADER_STORE_WAIT_MS_AT = 9
 /** 1: the log's directory does not outlive the process. Written by the opener, constant. */
 export const HEADER_SCRATCH_AT = 10
+/** The `timeoutMs` of a shared log, or else 0. Written by the opener, constant. */
+export const HEADER_SHARED_TIMEOUT_MS_AT = 11
 /** Number of the host's own client slot. */
 export const HOST_CLIENT = 0
 
