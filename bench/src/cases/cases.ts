@@ -24,6 +24,7 @@ import { scheduling } from './scheduling.js'
 import { security } from './security.js'
 import { segmentFiles } from './segment-files.js'
 import { shared } from './shared.js'
+import { sharedPeers } from './shared-peers.js'
 import { small } from './small.js'
 import { start } from './start.js'
 import { store } from './store.js'
@@ -56,6 +57,7 @@ export const CASES: readonly Case[] = [
   topicAppendHost,
   waitingHost,
   shared,
+  sharedPeers,
   cluster,
   topicAppendCluster,
   waitingCluster,

@@ -1,11 +1,10 @@
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { atLeast, atMost, type Figure, figureOf } from '../figure.js'
 import { runRounds, runWarmRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { SharingSteps } from '../workers/sharing-process.js'
+import { type StepProcess, startSteps } from '../workers/steps.js'
 import type { Case } from './case.js'
 
 const WARM_UP_MS = 2000
@@ -14,31 +13,10 @@ const BULK_RECORD_BYTES = 750
 /** The owner is ended in the middle of this time. */
 const PAUSE_WINDOW_MS = 1500
 
-interface Sharer {
-  run<Name extends keyof SharingSteps>(name: Name, ...args: Parameters<SharingSteps[Name]>): Promise<number>
-  kill(): Promise<void>
-}
+type Sharer = StepProcess<SharingSteps>
 
-async function start(directory: string, mode: 'plain' | 'shared'): Promise<Sharer> {
-  const child = fork(new URL('../workers/sharing-process.js', import.meta.url), [directory, mode], { execArgv: [] })
-  const exited = once(child, 'exit')
-  const answer = async (): Promise<number> => {
-    const message = await Promise.race([once(child, 'message'), exited.then(() => undefined)])
-    if (message === undefined) throw new Error('a process of the shared log has exited')
-    return message[0].value
-  }
-  await answer()
-  return {
-    run(...step) {
-      child.send(step)
-      return answer()
-    },
-    async kill() {
-      child.kill('SIGKILL')
-      await exited
-    },
-  }
-}
+const start = (directory: string, mode: 'plain' | 'shared'): Promise<Sharer> =>
+  startSteps('./sharing-process.js', [directory, mode])
 
 const WAYS = ['owner', 'other'] as const
 const AIMS = { awaited: { owner: 0.7, other: 0.7 }, bulk: { owner: 0.9, other: 0.5 }, read: { owner: 0.9, other: 0.9 } }

@@ -3,12 +3,12 @@
 import { type Topic, Walrus } from '@walrus-log/actors'
 import { makeValues } from '../values.js'
 import { closedLoop } from './closed-loop.js'
+import { answerSteps } from './steps.js'
 
 const AWAITED_BYTES = 200
 const BULK_BYTES = 727
 
 const [directory, mode] = process.argv.slice(2)
-process.on('disconnect', () => process.exit())
 const walrus = await Walrus.open(directory, { shared: mode === 'shared', writerThreadsMax: 1 })
 const awaited: Topic<Uint8Array> = await walrus.topic('awaited')
 const values = { awaited: makeValues(AWAITED_BYTES), bulk: makeValues(BULK_BYTES) }
@@ -48,7 +48,4 @@ const steps = {
 
 export type SharingSteps = typeof steps
 
-process.on('message', async ([name, ...args]: [keyof SharingSteps, ...never[]]) => {
-  process.send!({ value: await (steps[name] as (...args: never[]) => Promise<unknown>)(...args) })
-})
-process.send!({})
+answerSteps(steps)

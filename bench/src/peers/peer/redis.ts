@@ -1,7 +1,8 @@
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
-import type { Command, Peer } from '../peer.js'
+import type { Command, Peer, ServerPlan } from '../peer.js'
 import { debianLibraries, debianRoot, debianVersion, unpackDebianPackages } from '../set-up/debian.js'
+import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability } from '../workload.js'
 import { nodeDriver } from './node-driver.js'
 import { installNodePackages } from './node-packages.js'
@@ -14,7 +15,7 @@ export const redis: Peer = {
   about:
     'One stream and one connection per producer. XADD commands are encoded in advance and pipelined, so the client costs almost nothing. Redis also keeps all data in memory. With `everysec`, it keeps replying for up to two seconds while a sync blocks its writes.',
   async setUp(tools) {
-    const folder = await tools.prepared('redis', (made) => unpackDebianPackages(tools, made))
+    const folder = await installRedis(tools)
     return {
       version: debianVersion(folder, 'redis-server'),
       cannot: { steady: 'its file grows until it is completely rewritten from memory' },
@@ -28,6 +29,14 @@ export const redis: Peer = {
       }),
     }
   },
+}
+
+const installRedis = (tools: SetUpTools): Promise<string> =>
+  tools.prepared('redis', (made) => unpackDebianPackages(tools, made))
+
+/** A server that syncs each write before it replies. */
+export async function syncedRedis(tools: SetUpTools, directory: string, port: number): Promise<ServerPlan> {
+  return { command: serverCommand(await installRedis(tools), directory, port, APPEND_FSYNC.each), isReady: answersPing }
 }
 
 /** While Redis loads its data, it accepts connections but refuses commands. */

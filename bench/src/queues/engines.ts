@@ -1,0 +1,85 @@
+// The queues under comparison. Each acknowledges a job only once it is synced.
+
+import { join } from 'node:path'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { Walrus } from '@walrus-log/actors'
+import { loadPackage } from '../peers/node-driver/package-loader.js'
+import { JOBS_AT_ONCE, type Job, type Queue, type QueuePlace } from './queue.js'
+
+const PARTITIONS = 4
+/** SQLite cannot notify another process, so an idle worker polls. */
+const POLL_MS = 5
+
+async function walrus({ directory }: QueuePlace): Promise<Queue> {
+  const log = await Walrus.open(directory, { shared: true })
+  const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PARTITIONS })
+  return {
+    add: (job) => topic.append(job),
+    work: (handle) => void topic.consumer('workers').each(({ value }) => handle(value), { parallel: JOBS_AT_ONCE }),
+  }
+}
+
+interface Database {
+  pragma(text: string): unknown
+  exec(text: string): void
+  prepare(text: string): { run(...values: unknown[]): void; all(...values: unknown[]): { id: number; job: string }[] }
+  transaction<Result>(work: () => Result): { immediate(): Result }
+}
+
+/** The callers of one turn share a transaction. A worker deletes its handled jobs in the transaction that claims the next ones. */
+async function sqlite({ directory, packages }: QueuePlace): Promise<Queue> {
+  const open = loadPackage<new (path: string, options: object) => Database>(packages, 'better-sqlite3')
+  const database = new open(join(directory, 'jobs.sqlite'), { timeout: 60_000 })
+  database.pragma('journal_mode = WAL')
+  database.pragma('synchronous = FULL')
+  database.exec('CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, job TEXT NOT NULL, worker INTEGER)')
+  const insert = database.prepare('INSERT INTO jobs (job) VALUES (?)')
+  const remove = database.prepare('DELETE FROM jobs WHERE id = ?')
+  const free = 'SELECT id FROM jobs WHERE worker IS NULL ORDER BY id LIMIT ?'
+  const peek = database.prepare(free)
+  const claim = database.prepare(`UPDATE jobs SET worker = ? WHERE id IN (${free}) RETURNING id, job`)
+  const added: Job[] = []
+  let handled: { id: number; job: string }[] = []
+  let committed: Promise<void> | undefined
+  const insertAdded = database.transaction(() => {
+    committed = undefined
+    for (const job of added.splice(0)) insert.run(JSON.stringify(job))
+  })
+  const exchange = database.transaction(() => {
+    for (const { id } of handled) remove.run(id)
+    return claim.all(process.pid, JOBS_AT_ONCE)
+  })
+  return {
+    add(job) {
+      added.push(job)
+      committed ??= nextTurn().then(() => insertAdded.immediate())
+      return committed
+    },
+    async work(handle) {
+      for (;;) {
+        if (handled.length > 0 || peek.all(1).length > 0) handled = exchange.immediate()
+        for (const { job } of handled) handle(JSON.parse(job))
+        await (handled.length < JOBS_AT_ONCE ? sleep(POLL_MS) : nextTurn())
+      }
+    },
+  }
+}
+
+interface BullMq {
+  Queue: new (name: string, options: object) => { add(name: string, job: Job): Promise<unknown> }
+  Worker: new (name: string, handle: (job: { data: Job }) => Promise<void>, options: object) => unknown
+}
+
+async function bullmq({ port, packages }: QueuePlace): Promise<Queue> {
+  const { Queue, Worker } = loadPackage<BullMq>(packages, 'bullmq')
+  const connection = { host: '127.0.0.1', port }
+  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } })
+  return {
+    add: (job) => queue.add('job', job),
+    work: (handle) =>
+      void new Worker('jobs', async ({ data }) => handle(data), { connection, concurrency: JOBS_AT_ONCE }),
+  }
+}
+
+export const ENGINES = { walrus, 'better-sqlite3': sqlite, bullmq }
+export type EngineName = keyof typeof ENGINES

@@ -1,0 +1,24 @@
+/** A job of about 200 bytes. */
+export interface Job {
+  tenant: string
+  text: string
+}
+
+/** One process's connection to a queue that all processes use. */
+export interface Queue {
+  /** Resolves when the job is on disk. */
+  add(job: Job): Promise<unknown>
+  /** Starts to handle jobs, at least once each. */
+  work(handle: (job: Job) => void): void
+}
+
+export interface QueuePlace {
+  directory: string
+  /** The server's port on loopback, if there is a server. */
+  port: number
+  /** The folder in which the peer's packages are installed. */
+  packages: string
+}
+
+/** How many jobs a worker takes at once. */
+export const JOBS_AT_ONCE = 100

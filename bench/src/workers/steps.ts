@@ -1,0 +1,41 @@
+// A child process that runs named steps for its parent, one at a time.
+
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+
+type Steps = Record<string, (...args: never[]) => Promise<unknown>>
+
+export interface StepProcess<Known extends Steps> {
+  run<Name extends keyof Known>(name: Name, ...args: Parameters<Known[Name]>): Promise<number>
+  kill(): Promise<void>
+}
+
+/** Resolves once `file`, in this folder, has called `answerSteps`. */
+export async function startSteps<Known extends Steps>(file: string, words: string[]): Promise<StepProcess<Known>> {
+  const child = fork(new URL(file, import.meta.url), words, { execArgv: [] })
+  const exited = once(child, 'exit')
+  const answer = async (): Promise<number> => {
+    const message = await Promise.race([once(child, 'message'), exited.then(() => undefined)])
+    if (message === undefined) throw new Error(`the process of ${file} has exited`)
+    return message[0].value
+  }
+  await answer()
+  return {
+    run(...step) {
+      child.send(step)
+      return answer()
+    },
+    async kill() {
+      child.kill('SIGKILL')
+      await exited
+    },
+  }
+}
+
+export function answerSteps(steps: Steps): void {
+  process.on('disconnect', () => process.exit())
+  process.on('message', async ([name, ...args]: [string, ...never[]]) => {
+    process.send!({ value: await steps[name](...args) })
+  })
+  process.send!({})
+}
