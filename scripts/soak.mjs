@@ -43,6 +43,7 @@ const { values } = readOptions(
   {
     minutes: { type: 'number', default: '60', help: 'how long to run; some topics are first trimmed after 20' },
     cluster: { type: 'boolean', help: 'use three nodes on loopback instead of one host' },
+    shared: { type: 'boolean', help: 'use a shared log that another process owns' },
     only: { type: 'string', help: `run only these, separated by commas: ${Object.keys(INTERVALS_MS).join(', ')}` },
     repeat: { type: 'number', help: 'instead, run each operation N times, as fast as possible' },
     parallel: { type: 'number', default: '16', help: 'concurrent calls with --repeat' },
@@ -52,6 +53,7 @@ const { values } = readOptions(
 const names = values.only?.split(',') ?? Object.keys(INTERVALS_MS)
 for (const name of names)
   if (!Object.hasOwn(INTERVALS_MS, name)) refuse(`unknown operation '${name}'; --help lists them`)
+if (values.cluster && values.shared) refuse('give --cluster or --shared, not both')
 if (Number(values.parallel) === 0) refuse('--parallel must be at least 1')
 await prepare()
 
@@ -66,7 +68,11 @@ const say = (line) => process.stderr.write(`${line}\n`)
 
 async function measure() {
   const isTimed = values.repeat === undefined
-  await deployment.start({ nodes: values.cluster ? 3 : 0, paddingBytes: isTimed ? PADDING_BYTES : 0 })
+  await deployment.start({
+    nodes: values.cluster ? 3 : 0,
+    shared: Boolean(values.shared),
+    paddingBytes: isTimed ? PADDING_BYTES : 0,
+  })
   /** @type {string[]} */
   const available = await deployment.call('operations')
   const chosen = names.filter((name) => available.includes(name))

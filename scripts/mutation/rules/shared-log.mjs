@@ -3,6 +3,7 @@
 import { foundIn } from './world-rule.mjs'
 
 const simulated = foundIn('shared/simulation', 'shared log: ').bind(undefined, 'loses, doubles and reorders nothing')
+const opening = foundIn('shared/opening', 'shared log: ')
 const takeover = foundIn('shared/takeover', 'shared log: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
@@ -12,12 +13,12 @@ export const SHARED_LOG_RULES = [
     '«await this.#hooks.prepare(place)»',
     'undefined',
   ]),
-  simulated('a resent batch gets its offset from the files', [
+  takeover('keep their offsets', 'a resent batch gets its offset from the files', [
     'log/raw/served-topic',
     'stored(«offset ?? outcome»)',
     'outcome',
   ]),
-  simulated('only a batch with none in flight before it may skip sequences', [
+  opening('a batch that follows a missing one', 'only a batch with none in flight before it may skip sequences', [
     'log/raw/served-topic',
     'maySkip: «isFirst» &&',
     'true',

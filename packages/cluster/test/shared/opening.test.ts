@@ -3,7 +3,15 @@ import fs from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
 import { Walrus } from '@walrus-log/actors'
-import { fileIdOf, lockDirectory, ownSharedDirectory, shareDirectory } from '@walrus-log/core'
+import {
+  encodeBatch,
+  fileIdOf,
+  lockDirectory,
+  ownSharedDirectory,
+  shareDirectory,
+  stampBatch,
+  UNNAMED_PRODUCER_ID_MIN,
+} from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
 import { commonVersion, GREETING_BYTES_MAX, VERSIONS } from '#cluster/shared/protocol.js'
@@ -156,6 +164,32 @@ test('the owner agrees on a version, refuses what it does not know, and keeps se
     '3 INVALID_ARGUMENT',
   ])
   expect(await topic.append(1)).toMatchObject({ offset: 0 })
+})
+
+test('a batch that follows a missing one is stored only if its client had none in flight before it', async () => {
+  const directory = temporaryDirectory()
+  const topic = await (await openShared(directory)).topic('t', { codec: 'json' })
+  const key = { topic: 't', createdMs: topic.config.createdMs, partition: 0 }
+  const greeting = { versions: VERSIONS, process: 'test', members: [], isPreferred: false }
+  const append = async (sequenceFirst: number, isFirst: boolean) => {
+    const origin = { producerId: UNNAMED_PRODUCER_ID_MIN, producerEpoch: 0, sequenceFirst, timestampMs: 1 }
+    const { region, length } = encodeBatch([{ value: Buffer.from(String(sequenceFirst)) }], origin)
+    stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+    const call = ['call', 1, 'append', [key, isFirst, false, Buffer.from(region.view(0, length))]]
+    const [, [, , result]] = (await exchange(directory, [greeting, call], 2)) as [
+      string,
+      number,
+      { 0?: number; code?: string },
+    ][]
+    return result.code ?? result[0]
+  }
+  expect([await append(0, true), await append(2, false), await append(1, true), await append(5, true)]).toEqual([
+    0,
+    'NOT_CONNECTED',
+    1,
+    2,
+  ])
+  expect(await valuesOf(topic)).toEqual([0, 1, 5])
 })
 
 test('two releases speak the highest version that both know', () => {

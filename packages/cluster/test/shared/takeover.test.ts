@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
-import { Walrus } from '@walrus-log/actors'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { defineJournaledActor, Walrus } from '@walrus-log/actors'
 import { NAMED_PRODUCERS_MAX } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { until } from '../../../core/test/support/waiting.js'
@@ -24,11 +25,11 @@ test.each([undefined, 'named'])(
     const producer = topic.producer({ producerId })
     await producer.append('first')
     fs.rmSync(release)
-    // Far more batches than the producer table remembers, and too many bytes for the writer to sync them itself.
-    const values = numbers(0, 200).map((number) => `value ${number}.`.padEnd(2000))
+    // Far more batches than the producer table remembers. The first is too large for the writer to sync it itself, so it goes on writing.
+    const values = numbers(0, 200).map((number) => `value ${number}.`.padEnd(number === 0 ? 300_000 : 200))
     const appends = values.map((value) => producer.appendBatch([value]))
     const segment = path.join(directory, 'default/t/0', `${'0'.repeat(20)}.log`)
-    await until(() => fs.readFileSync(segment).includes('value 0.'))
+    await until(() => fs.readFileSync(segment).includes('value 99.'))
     await kill(owner)
     expect((await Promise.all(appends)).map(([{ offset }]) => offset)).toEqual(numbers(1, 201))
     expect(await valuesOf(topic)).toEqual(['first', ...values])
@@ -57,6 +58,23 @@ test('calls time out while the owner is frozen, name it, and succeed once it is 
   await (await patient.topic('t')).append('patient')
   await topic.append('after')
   expect(await valuesOf(topic)).toEqual(['patient', 'after'])
+})
+
+test("an entity's ask outlasts a takeover that takes longer than a plain log's timeout", async () => {
+  const directory = temporaryDirectory()
+  const owner = await startSharer(directory)
+  const counter = defineJournaledActor<{ add(): number }, number, 'added'>({
+    initial: 0,
+    apply: (count) => count + 1,
+    commands: (_context, { persist }) => ({ add: () => persist('added', (count) => count) }),
+  })
+  const walrus = await openShared(directory, { shared: { timeoutMs: 300_000 } })
+  const { ask } = (await walrus.entities(counter, { topic: 'counters', partitions: 1 })).get('a')
+  expect(await ask.add()).toBe(1)
+  owner.kill('SIGSTOP')
+  await until(() => /\) T /.test(fs.readFileSync(`/proc/${owner.pid}/stat`, 'latin1')))
+  const [count] = await Promise.all([ask.add(), sleep(5500).then(() => kill(owner))])
+  expect(count).toBe(2)
 })
 
 test('a fence outlasts its owner, and a takeover fences no rightful producer', async () => {

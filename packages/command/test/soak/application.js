@@ -1,4 +1,4 @@
-// Runs the workload as a child process, on one host or as the client of a cluster. Exits with 1 at the first fault.
+// Runs the workload as a child process, on one host, on a shared log or as the client of a cluster. Exits with 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
@@ -8,8 +8,8 @@ import { listenKafka } from '@walrus-log/kafka'
 import { answerParent, probe } from './probe.js'
 import { openWorkload } from './workload.js'
 
-/** @type {{ directory: string, addresses: string[], kafka?: string, paddingBytes: number, durability?: 'os' }} */
-const { directory, addresses, kafka, paddingBytes, durability } = JSON.parse(process.argv[2])
+/** @type {{ directory: string, addresses: string[], kafka?: string, shared?: boolean, paddingBytes: number, durability?: 'os' }} */
+const { directory, addresses, kafka, shared, paddingBytes, durability } = JSON.parse(process.argv[2])
 
 /** This timeout only guards against hangs. */
 const WAIT_MS_MAX = 120_000
@@ -22,7 +22,7 @@ function fail(error) {
 
 const walrus = await (addresses.length > 0
   ? Cluster.connect(addresses, { timeoutMs: WAIT_MS_MAX })
-  : Walrus.open(directory, { durability }))
+  : Walrus.open(directory, { durability, shared }))
 const { operations, missing, acknowledged } = await openWorkload(walrus, {
   addresses,
   kafkaAddress: async () => kafka ?? (await listenKafka(walrus, { port: 0 })).address,

@@ -1,4 +1,4 @@
-// The processes of a soak test: an application, and either its own log or three nodes on loopback.
+// The processes of a soak test: an application, and its own log, the owner of a shared log, or three nodes on loopback.
 
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -9,6 +9,7 @@ import { reservePort } from '../../../cluster/test/support/ports.js'
 /** @typedef {import('./probe.js').Usage & { lanes?: number }} Usage */
 
 const NODE = fileURLToPath(new URL('./node.js', import.meta.url))
+const OWNER = fileURLToPath(new URL('./owner.js', import.meta.url))
 const APPLICATION = fileURLToPath(new URL('./application.js', import.meta.url))
 const LOG_TAIL_LENGTH = 3000
 
@@ -33,7 +34,7 @@ export class Deployment {
     return path.join(this.#directory, 'data')
   }
 
-  /** @param {{ nodes: number, paddingBytes: number, durability?: 'os' }} options */
+  /** @param {{ nodes: number, shared?: boolean, paddingBytes: number, durability?: 'os' }} options */
   async start({ nodes, ...options }) {
     const ports = []
     for (let id = 1; id <= nodes; id++) {
@@ -45,7 +46,9 @@ export class Deployment {
       await this.#start(`node ${id}`, NODE, ['serve', ...flags.map(String)])
     }
     const addresses = ports.map(({ client }) => `127.0.0.1:${client}`)
-    const kafka = ports[0] && `127.0.0.1:${ports[0].kafka}`
+    const kafkaPort = options.shared ? await reservePort() : ports[0]?.kafka
+    if (options.shared) await this.#start('owner', OWNER, [this.dataDirectory, String(kafkaPort)])
+    const kafka = kafkaPort && `127.0.0.1:${kafkaPort}`
     const argument = { ...options, directory: this.dataDirectory, addresses, kafka }
     await this.#start('application', APPLICATION, [JSON.stringify(argument)])
   }

@@ -25,12 +25,13 @@ async function countsOf(deployment: Deployment) {
 }
 
 test.each([
-  ['one host', 0],
-  ['a node and its client', 1],
-])('what a request handler does leaves nothing behind on %s', async (_, nodes) => {
+  ['one host', { nodes: 0 }],
+  ['a shared log', { nodes: 0, shared: true }],
+  ['a node and its client', { nodes: 1 }],
+])('what a request handler does leaves nothing behind on %s', async (_, kind) => {
   const deployment = new Deployment(temporaryDirectory())
   onTestFinished(() => deployment.stop())
-  await deployment.start({ nodes, paddingBytes: 0, durability: 'os' })
+  await deployment.start({ ...kind, paddingBytes: 0, durability: 'os' })
   const runRound = async () => {
     for (const name of OPERATIONS) await deployment.call('repeat', { name, times: TIMES, parallel: 4 })
     return countsOf(deployment)
