@@ -142,7 +142,7 @@ export const IMPORT_RULES = {
     output: '@actors @ingest @console',
     options: '@actors @ingest @cluster @console output',
     '.': '@actors @cluster output options',
-    log: '@actors @store @cluster @console . output options',
+    log: '@actors @ingest @store @cluster @console . output options',
     'text-protocol': '@actors @cluster . output options',
     'records admin files cluster': '@actors @ingest @store @kafka @cluster @console . output options log text-protocol',
     'on-call': '@actors @console . output options log admin',
