@@ -6,6 +6,7 @@ export {
   type DeliveryOrder,
   type Durability,
   type GapReason,
+  type InFlightAttempt,
   isWalrusError,
   type MemberIdentity,
   type RecoveryMode,
@@ -48,6 +49,7 @@ export type {
   PartitionReset,
   ResetGroupOptions,
 } from './log/groups/admin/group-admin-options.js'
+export type { InFlightOptions, InFlightRecord, RecordPlace } from './log/groups/admin/in-flight.js'
 export type {
   DeadLetterError,
   DeadLetterFilter,
@@ -70,6 +72,7 @@ export type {
   Transform,
   TransformOptions,
 } from './log/groups/each/each-options.js'
+export { Slots } from './log/groups/each/slots.js'
 export type { PublishedStats, PublishedWriter } from './log/host/published-stats.js'
 export type { BackupOptions } from './log/maintenance/backup.js'
 export type { Batch, LogRecord } from './log/read/batch.js'

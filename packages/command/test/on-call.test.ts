@@ -115,6 +115,10 @@ test('the commands find and repair a missing invoice while the application runs'
   expect(await text('scheduled list reports --key k')).toBe(
     `2 records scheduled for reports\n${escaped}  2100-01-01T01:00:00.000Z  recurring: ${schedule}  k  report\n`,
   )
+  expect(await json('scheduled pause sweeps daily')).toEqual({ dir, topic: 'sweeps', id: 'daily', isFound: true })
+  expect(await text('scheduled list sweeps')).toContain('daily  paused  recurring')
+  expect(await text('scheduled resume sweeps daily')).toBe('Record daily of sweeps is resumed\n')
+  expect(await run('scheduled pause reports once')).toMatchObject({ code: 1, stdout: '' })
   const onOdd = (verb: string) => walrus(['scheduled', verb, '--dir', dir, 'reports', '--', odd])
   expect(await onOdd('run')).toMatchObject({
     code: 0,
@@ -146,13 +150,21 @@ test('each command in docs/guide/not-handled.md succeeds while the application r
   const { released } = await startIncident(log)
   await using _console = await listenConsole(log)
   const { letters } = await (await log.topic('orders.dead')).deadLetters({ error: 'has no amount' })
+  const stuck = await log.topic('stuck', { codec: 'json' })
+  await stuck.append(1)
+  await using consumer = stuck.consumer('invoicing')
+  void consumer.each(() => Promise.reject(new Error('no answer')), { retryMs: () => DAY_MS, deadLetters: 'stuck.dead' })
+  await expect.poll(() => consumer.stats().retrying).toBe(1)
   const page = readFileSync(new URL('../../../docs/guide/not-handled.md', import.meta.url), 'utf8')
   const lines = [...page.matchAll(/^walrus ([^#>\n]*)/gm)].map(([, line]) => line)
   expect(lines.length).toBeGreaterThan(10)
   for (const line of lines) {
-    const own = line.replace(/--offset \d+/, `--offset ${letters[0].record.offset}`)
+    const own = /^group (in-flight|retry|fail)/.test(line)
+      ? line.replace('orders', 'stuck').replace(/--offset \d+/, '--offset 0')
+      : line.replace(/--offset \d+/, `--offset ${letters[0].record.offset}`)
     const words = [...own.matchAll(/'(.*?)'|\S+/g)].map(([word, quoted]) => quoted ?? word)
-    const { code, stderr } = await walrus([...words, '--dir', dir])
+    const { code, stdout, stderr } = await walrus([...words, '--dir', dir])
+    if (line.startsWith('group in-flight')) expect(stdout).toMatch(/0\/0 .* retrying .*0\/0: Error: no answer/s)
     expect(code, `${line}: ${stderr}`).toBe(0)
     if (line.startsWith('group pause')) await released()
   }

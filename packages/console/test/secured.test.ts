@@ -122,6 +122,8 @@ test('each operation needs the rights that the manual names, and no others', asy
   const table: [Rights, ...[name: string, input: object, result: object][]][] = [
     [
       { consume: ['jobs'], group: ['g'] },
+      ['retryNow', { ...group, partition: 0, offset: 0 }, { isDone: false }],
+      ['failNow', { ...group, partition: 0, offset: 0 }, { isDone: false }],
       ['pauseGroup', group, { isPaused: true }],
       ['resetGroup', { ...group, to: 'start' }, { partitions: [{ to: 0 }] }],
       ['resumeGroup', group, { lag: 3 }],
@@ -132,6 +134,8 @@ test('each operation needs the rights that the manual names, and no others', asy
     [
       { produce: ['jobs'] },
       ['runScheduled', { topic: 'jobs', id: 'daily' }, { isDue: true }],
+      ['pauseScheduled', { topic: 'jobs', id: 'daily' }, { isFound: true }],
+      ['resumeScheduled', { topic: 'jobs', id: 'daily' }, { isFound: true }],
       ['unschedule', { topic: 'jobs', id }, { cancelled: true }],
     ],
     [

@@ -25,7 +25,7 @@ import { shared } from './support/shared.js'
 const GROUP = { topic: 't', group: 'g' }
 const ACTIONS = [
   ...['pauseGroup', 'resumeGroup', 'resetGroup', 'deleteGroup', 'redrive', 'discard', 'unschedule'],
-  ...['runScheduled', 'runReminder', 'deleteEntity'],
+  ...['runScheduled', 'pauseScheduled', 'resumeScheduled', 'retryNow', 'failNow', 'runReminder', 'deleteEntity'],
 ]
 const FOR_COMMANDS = [
   'createTopic',

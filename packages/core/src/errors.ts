@@ -42,6 +42,7 @@ export type WalrusErrorCode =
   | 'STORE_UNAVAILABLE'
   | 'STORE_FENCED'
   | 'DEADLOCK'
+  | 'HANDLER_ABORTED'
   | 'HANDLER_CRASHED'
   | 'HANDLER_TIMEOUT'
 

@@ -127,6 +127,23 @@ export {
   openCount,
   unhandledSpans,
 } from './cursor/marks.js'
+export {
+  type AskedQuestion,
+  afterDoubt,
+  type GroupAnswer,
+  type GroupQuestion,
+  IN_FLIGHT_ERROR_LENGTH_MAX,
+  IN_FLIGHT_KEY_BYTES_MAX,
+  IN_FLIGHT_LIMIT_MAX,
+  type InFlightAttempt,
+  type MemberAnswer,
+  MemberQuestions,
+  oldestFirst,
+  QUESTIONS_MAX,
+  type Question,
+  REPAIR_MS,
+  type Repair,
+} from './cursor/member-questions.js'
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { outputEntries } from './cursor/outputs.js'
 export { type Checkpoint, type Commit, ConsumerProgress } from './cursor/progress.js'

@@ -111,7 +111,7 @@ export const SCHEDULING_RULES = [
   ]),
   jobs(MODEL, "a replacement resolves its item's intent first", [
     PLAN,
-    '...«items.map(({ name }) => name)», run]',
+    '...«items.map(({ name }) => name)», run,',
     '[]',
   ]),
   jobs(MODEL, 'an id is found earlier in its request', [PLAN, '«this.#indexes.get(name)»', 'undefined']),

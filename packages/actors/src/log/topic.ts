@@ -24,6 +24,13 @@ import type {
   ResetGroupOptions,
 } from './groups/admin/group-admin-options.js'
 import {
+  type InFlightOptions,
+  type InFlightRecord,
+  inFlight,
+  type RecordPlace,
+  repair,
+} from './groups/admin/in-flight.js'
+import {
   checkDeadLetterOptions,
   checkRedriveOptions,
   type DeadLetterList,
@@ -184,6 +191,19 @@ export class Topic<Value = unknown> {
     return ScheduleRequests.of(this.#client, this.#place).run(id, options)
   }
 
+  /**
+   * Pauses a recurring record until `resumeScheduled`, also across restarts and if it is replaced by another recurring one. Resolves to true
+   * once the record is durably paused, and to false if no recurring record has this id.
+   */
+  pauseScheduled(id: string, options?: CallOptions): Promise<boolean> {
+    return ScheduleRequests.of(this.#client, this.#place).setPaused(id, true, options)
+  }
+
+  /** Ends a recurring record's pause. It skips the occurrences that fell into the pause. Resolves to false if no recurring record has this id. */
+  resumeScheduled(id: string, options?: CallOptions): Promise<boolean> {
+    return ScheduleRequests.of(this.#client, this.#place).setPaused(id, false, options)
+  }
+
   /** Lists the scheduled records that are not appended yet, in the order in which they are due. Also works on a read-only log. */
   scheduled(options: ListScheduledOptions = {}): Promise<ListedSchedule<Value>> {
     return listScheduled(this.#client, this.#place.config, options)
@@ -296,6 +316,31 @@ export class Topic<Value = unknown> {
   /** Ends a group's pause, durably. Does nothing if it is not paused. Rejects with `UNKNOWN_GROUP`. */
   resumeGroup(group: string, options?: CallOptions): Promise<GroupDescription> {
     return setGroupPaused(this.parts, group, false, options)
+  }
+
+  /**
+   * The records that the group's `each` and `transform` are running or will retry, in any process, oldest first. For a partition whose
+   * consumer is absent or does not answer within 2 s, it lists the retries in the group's cursor. Rejects with `UNKNOWN_GROUP`.
+   */
+  inFlight(group: string, options: InFlightOptions = {}): Promise<InFlightRecord[]> {
+    return inFlight(this.parts, group, options)
+  }
+
+  /**
+   * Ends a record's backoff. Resolves to false if no consumer has it waiting for a retry that is not due yet. Rejects with `UNKNOWN_GROUP`,
+   * and with `UNKNOWN_OUTCOME` if the consumer does not answer within 5 s, or the repair is interrupted.
+   */
+  async retryNow(group: string, record: RecordPlace, options?: CallOptions): Promise<boolean> {
+    return repair(this.parts, 'retry', group, record, signalOf(options))
+  }
+
+  /**
+   * Makes a running or retrying record a dead letter, with the error `HANDLER_ABORTED`. A running call is aborted as at a timeout. Resolves
+   * to true once that is durable, and to false if no consumer has the record in flight. Rejects like `retryNow`, and with `INVALID_ARGUMENT`
+   * if the consumer has no `deadLetters`.
+   */
+  async failNow(group: string, record: RecordPlace, options?: CallOptions): Promise<boolean> {
+    return repair(this.parts, 'fail', group, record, signalOf(options))
   }
 
   /** Counts and lists the dead letters in this topic that were neither redriven nor discarded, and groups them by error. */

@@ -65,6 +65,8 @@ export function memoryDestination(log: MemoryLog): Destination {
     leave: async (id) => groups.leave(id),
     groups: (topic) => groups.list(topic),
     changeGroup: (change) => groups.change(change),
+    askMembers: (request) => groups.ask(request),
+    answerQuestion: async (answer) => groups.questions.answer(answer),
     schedule: (request) => scheduler.handle(request),
     transact: (request) => groups.transactions.commit(request),
     scheduledCount: (topic, createdMs) => scheduler.count({ topic, createdMs }),

@@ -9,17 +9,21 @@ import {
   decodeCursor,
   decodeRecords,
   encodeCursor,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
+  type GroupQuestion,
   type GroupStart,
   groupKeyText,
   groupsOf,
   isDeepEqual,
+  MemberQuestions,
   SharedWrites,
   type TopicConfig,
 } from '@walrus-log/core'
 import type { Attendance, DistantMember } from '../log/shared/destination.js'
 import { deletedTopicError } from '../log/shared/errors.js'
+import { thisMachine } from '../log/shared/machine.js'
 import { TransactionCoordinator } from '../log/transaction/coordinator.js'
 import type { MemoryLog } from './memory-log.js'
 import type { MemoryPartition } from './memory-partition.js'
@@ -67,6 +71,7 @@ class MemoryCursors implements Cursors {
  */
 export class MemoryGroups {
   readonly transactions: TransactionCoordinator
+  readonly questions = new MemberQuestions(thisMachine)
   readonly #log: MemoryLog
   readonly #cursors: MemoryCursors
   readonly #groups = new Map<string, Group>()
@@ -93,8 +98,10 @@ export class MemoryGroups {
       const shares = group.shareNow(id)
       const isAssigned = group.hasShare(id)
       const assignment = shares.map(({ marks: _marks, ...share }) => share)
-      if (isAssigned !== state.isAssigned || !isDeepEqual(assignment, state.shares))
-        return { shares, isAssigned, moves: moves.splice(0) }
+      const questions = this.questions.openFor(id)
+      const isAsked = questions.some((question) => !state.asked?.includes(question.id))
+      if (isAsked || isAssigned !== state.isAssigned || !isDeepEqual(assignment, state.shares))
+        return { shares, isAssigned, moves: moves.splice(0), questions }
       await new Promise<void>((resolve) => {
         member.wake = resolve
       })
@@ -114,6 +121,7 @@ export class MemoryGroups {
     const member = this.#members.get(id)
     this.#members.delete(id)
     member?.of.group.leave(id)
+    this.questions.left(id)
     member?.wake()
   }
 
@@ -129,6 +137,14 @@ export class MemoryGroups {
   /** See `Destination.changeGroup`. */
   change(change: GroupChange): Promise<void> {
     return this.#groupOf(change).group.change(change)
+  }
+
+  /** See `Destination.askMembers`. */
+  ask(request: GroupQuestion): Promise<GroupAnswer> {
+    return this.questions.ask(request, this.#groups.get(groupKeyText(request))?.group.assignments ?? [], (id) => {
+      this.#members.get(id)?.wake()
+      return true
+    })
   }
 
   topicAltered({ name, partitions }: TopicConfig): void {

@@ -59,6 +59,8 @@ export default function keptInFiles(data) {
     shortenCursors: async () => 0,
     backupTask: () => Promise.reject(new Error('this destination has no backups')),
     changeGroup: unsupported,
+    askMembers: unsupported,
+    answerQuestion: unsupported,
     alterTopic: unsupported,
     resumeProducer: unsupported,
     schedule: unsupported,

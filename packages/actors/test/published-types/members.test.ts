@@ -61,6 +61,7 @@ const calls: Record<string, (unset: object) => unknown> = {
   TrimOptions: async (unset) => (await topicOf()).trim({ before: 'end', ...unset }),
   ScheduleOptions: async (unset) => (await topicOf()).schedule(null, { ...unset, at: 0, key: 'k' }),
   ResetGroupOptions: async (unset) => (await withGroup()).resetGroup('idle', { to: 'start', ...unset }),
+  InFlightOptions: async (unset) => (await withGroup()).inFlight('idle', unset),
   DeleteGroupOptions: async (unset) => (await withGroup()).deleteGroup('idle', unset),
   ConsumerOptions: async (unset) => (await topicOf()).consumer('group', unset).close(),
   ConsumeLimits: async (unset) => (await topicOf()).consumer('group').peek(unset),

@@ -24,20 +24,25 @@ import {
   type TransactionRequest,
 } from '@walrus-log/actors/internal/log/shared/transactions.js'
 import {
+  afterDoubt,
   backoffMs,
   CURSOR_TOPIC,
   CURSOR_TOPIC_REQUEST,
   changedTopicConfig,
   clusterTimeoutError,
   deniedInDoubt,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
+  type GroupQuestion,
   type History,
   isDeepEqual,
   isDenial,
+  type MemberAnswer,
   maxOf,
   type PartitionSize,
   producerIdOf,
+  REPAIR_MS,
   type Remote,
   systemErrorCode,
   type TopicConfig,
@@ -406,6 +411,28 @@ export class ClusterDestination implements Destination {
     }
     // Allow extra time, because a new coordinator first waits for the previous coordinator's members to reconnect.
     await this.#callLeader(CURSORS, attempt, { what, isChange: true, timeoutMs: SILENT_MS + this.timeoutMs })
+  }
+
+  async askMembers(request: GroupQuestion): Promise<GroupAnswer> {
+    let isInDoubt = false
+    const attempt: Call<GroupAnswer> = async (coordinator) => {
+      const answer = await coordinator.askMembers(request).catch((error) => {
+        isInDoubt ||= systemErrorCode(error) !== 'NOT_CONNECTED'
+        throw error
+      })
+      if (answer === null) throw new WalrusError('NOT_CONNECTED', 'the group coordinator is not ready; retry')
+      return isInDoubt ? afterDoubt(answer) : answer
+    }
+    const options = {
+      what: `a call to the members of group ${request.group}`,
+      isChange: request.question.kind !== 'list',
+    }
+    return this.#callLeader(CURSORS, attempt, { ...options, timeoutMs: SILENT_MS + REPAIR_MS + this.timeoutMs })
+  }
+
+  async answerQuestion(answer: MemberAnswer): Promise<void> {
+    const options = { what: "a member's answer", timeoutMs: REPAIR_MS }
+    await this.#callLeader(CURSORS, (coordinator) => coordinator.answerQuestion(answer), options)
   }
 
   schedule(request: ScheduleRequest): Promise<ScheduleReply> {

@@ -3,7 +3,7 @@
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import { systemErrorCode } from '@walrus-log/core'
-import { isSameShares } from '../groups/session-timeout.js'
+import { hasNewQuestion, isSameShares } from '../groups/session-timeout.js'
 
 /** Calls the current group coordinator until it replies or the member is abandoned. */
 export type AskCoordinator = (member: () => DistantMember | undefined) => Promise<Attendance | null>
@@ -43,11 +43,13 @@ export class Heartbeats {
         const { shares, isAssigned, moves } = attendance
         const hasChanged =
           moves.length > 0 ||
+          hasNewQuestion(attendance, session.member) ||
           isPaused(shares) !== isPaused(session.member.shares ?? []) ||
           isAssigned !== session.member.isAssigned ||
           !isSameShares(shares, session.member.shares)
         // The coordinator needs no marks, and those of thousands of partitions might not fit in a message.
         session.member = { ...session.member, shares: shares.map(({ marks: _marks, ...share }) => share), isAssigned }
+        session.member.asked &&= attendance.questions?.map(({ id }) => id) ?? []
         if (hasChanged) session.resolve(attendance)
       }
     } catch (error) {

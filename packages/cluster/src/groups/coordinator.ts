@@ -7,14 +7,18 @@ import {
   type CursorKey,
   type Cursors,
   type Ends,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
+  type GroupQuestion,
   type GroupStart,
   groupKeyText,
   groupsOf,
   isPaused,
   type KafkaGroups,
+  type MemberAnswer,
   type MemberIdentity,
+  MemberQuestions,
   type PoolGauge,
   type PoolGauges,
   type Share,
@@ -23,7 +27,7 @@ import {
 } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { type Caller, NODE_CALLER } from '../security/access.js'
-import { isSameShares, SILENT_MS } from './session-timeout.js'
+import { hasNewQuestion, isSameShares, SILENT_MS } from './session-timeout.js'
 
 /** Maximum duration of a member's long poll. The member then polls again at once. */
 export const ATTEND_MS = 1000
@@ -33,7 +37,7 @@ const MEMBERS_RESERVE = 1000
 const MEMBERS_SHARE = 100
 
 export interface GroupCoordinatorOptions {
-  machine: Pick<Machine, 'after'>
+  machine: Pick<Machine, 'after' | 'random'>
   cursors: Cursors
   /** Resolves once the previous coordinator's members have had time to reconnect. */
   claimed: Promise<void>
@@ -70,6 +74,8 @@ interface Member {
   lastCall: number
   /** Whether every other member of the group has left, or has sent a heartbeat since this member's first heartbeat. */
   hasLivePeers: boolean
+  /** False for older clients. */
+  answersQuestions: boolean
   /** Ends the member's open long poll. */
   wake: () => void
 }
@@ -85,12 +91,14 @@ export class GroupCoordinator {
   readonly #groups = new Map<string, Group>()
   readonly #members = new Map<number, Member>()
   readonly #gauge: PoolGauge | undefined
+  readonly #questions: MemberQuestions
   #calls = 0
   /** Whether `claimed` has resolved. */
   #knowsAllMembers = false
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options
+    this.#questions = new MemberQuestions(options.machine)
     this.#gauge = options.pools?.add({
       name: 'group_members',
       what: 'memberships of consumer groups',
@@ -144,7 +152,9 @@ export class GroupCoordinator {
     const shares = group.group.shareNow(id)
     // Wait until the other members have proved to be alive. If one has just died, its partitions are about to be reassigned.
     member.hasLivePeers ||= this.#haveAllCalled(group, member.firstCall)
-    return { shares, moves: [], isAssigned: member.hasLivePeers && group.group.hasShare(id) }
+    const questions = this.#questions.openFor(id)
+    const isAssigned = member.hasLivePeers && group.group.hasShare(id)
+    return { shares, moves: [], isAssigned, ...(questions.length > 0 && { questions }) }
   }
 
   #haveAllCalled({ group }: Group, since: number): boolean {
@@ -172,6 +182,7 @@ export class GroupCoordinator {
       failure: undefined,
       sessionTimer: undefined,
       ...calls,
+      answersQuestions: state.asked !== undefined,
       wake: () => {},
     }
     this.#members.set(state.id, member)
@@ -236,6 +247,7 @@ export class GroupCoordinator {
     member.sessionTimer?.cancel()
     member.group?.group.leave(id)
     member.group = undefined
+    this.#questions.left(id)
     member.wake()
   }
 
@@ -310,9 +322,29 @@ export class GroupCoordinator {
     return true
   }
 
+  /** See `MemberQuestions.ask`. Does nothing and resolves to null while the members concerned may still be reconnecting. */
+  async ask(request: GroupQuestion, partitions: number): Promise<GroupAnswer | null> {
+    const members = this.#groups.get(groupKeyText(request))?.group.assignments ?? []
+    const claimed = members.reduce((sum, member) => sum + member.partitions.length, 0)
+    if (claimed < partitions && !this.#knowsAllMembers) return null
+    return this.#questions.ask(request, members, (id) => {
+      const member = this.#members.get(id)
+      member?.wake()
+      return member?.answersQuestions === true
+    })
+  }
+
+  /** Throws `FORBIDDEN` if the member joined with a different token. */
+  answer(answer: MemberAnswer, caller = NODE_CALLER): void {
+    const member = this.#members.get(answer.member)
+    if (member !== undefined) requireOwn(member, caller)
+    this.#questions.answer(answer)
+  }
+
   /** Stops granting partitions. Members receive `error`, and move to the next coordinator. */
   close(error: WalrusError): void {
     this.#gauge?.remove()
+    this.#questions.close()
     for (const member of this.#members.values()) {
       member.sessionTimer?.cancel()
       member.failure = error
@@ -345,6 +377,8 @@ const tooOldToGrow = (topic: string): WalrusError =>
     `partitions were added to topic ${topic}, and this client is too old to detect new partitions; restart or upgrade it`,
   )
 
-function hasChanged({ shares, isAssigned }: Attendance, known: DistantMember): boolean {
+function hasChanged(attendance: Attendance, known: DistantMember): boolean {
+  const { shares, isAssigned } = attendance
+  if (hasNewQuestion(attendance, known)) return true
   return !isSameShares(shares, known.shares) || isAssigned !== (known.isAssigned ?? isAssigned)
 }

@@ -5,9 +5,12 @@ import {
   type Assignment,
   CURSOR_TOPIC,
   type Ends,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
   type GroupName,
+  type GroupQuestion,
+  type MemberAnswer,
 } from '@walrus-log/core'
 import { GroupCoordinator } from '../groups/coordinator.js'
 import { SILENT_MS } from '../groups/session-timeout.js'
@@ -110,6 +113,24 @@ export class OwnerGroups {
     // It does nothing in the tick in which the claims end.
     while (!(await coordinator.change(change, config.partitions)));
     if (config.durability === 'store') await log.calls.stored(false, CURSOR_TOPIC)
+  }
+
+  async ask(request: GroupQuestion): Promise<GroupAnswer> {
+    const log = await this.#opened
+    const [config, coordinator] = await Promise.all([
+      log.configOf(request.topic, request.createdMs),
+      this.#start(),
+      this.#claimed,
+    ])
+    let answer: GroupAnswer | null = null
+    while (answer === null) answer = await coordinator.ask(request, config.partitions)
+    // The members have not failed to answer, so let the caller ask the next owner.
+    if (this.#isClosed && request.question.kind === 'list') throw closedError()
+    return answer
+  }
+
+  answer(answer: MemberAnswer): void {
+    this.#coordinator?.answer(answer)
   }
 
   /** See `OwnerHooks.members`. */

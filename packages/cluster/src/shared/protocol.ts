@@ -10,7 +10,7 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import type { ServedCalls } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { OwnerNews, OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import type { GroupChange, GroupCursors } from '@walrus-log/core'
+import type { GroupAnswer, GroupChange, GroupCursors, GroupQuestion, MemberAnswer } from '@walrus-log/core'
 
 export type Versions = readonly [min: number, max: number]
 
@@ -49,6 +49,8 @@ export interface OwnerCalls extends ServedCalls {
   leave(id: number): void
   groups(topic: string | null): GroupCursors[]
   changeGroup(change: GroupChange): void
+  askMembers(request: GroupQuestion): GroupAnswer
+  answerQuestion(answer: MemberAnswer): void
 }
 
 export function isGreeting(message: unknown): message is Greeting {

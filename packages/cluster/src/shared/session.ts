@@ -86,6 +86,8 @@ export class Session {
     leave: (id) => this.#leave(id),
     groups: (topic) => this.#owner.groups.groups(topic),
     changeGroup: (change) => this.#owner.groups.change(change),
+    askMembers: (request) => this.#owner.groups.ask(request),
+    answerQuestion: (answer) => this.#owner.groups.answer(answer),
   }
 
   async #attend(member: DistantMember): Promise<unknown> {

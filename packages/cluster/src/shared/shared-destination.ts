@@ -1,8 +1,10 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
+  afterDoubt,
   type Durability,
   freeOwnBytes,
+  REPAIR_MS,
   systemErrorCode,
   TRANSACTION_REPEAT_MS_MAX,
   WalrusError,
@@ -119,6 +121,18 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     },
     groups: (topic) => client.ask({ what: 'listing the groups' }, 'groups', topic),
     changeGroup: (change) => client.ask(changing(`the change of group ${change.group}`), 'changeGroup', change),
+    askMembers(request) {
+      const what = `a call to the members of group ${request.group}`
+      return client.repeat(
+        request.question.kind === 'list' ? { what } : changing(what),
+        async ({ calls }, isInDoubt) => {
+          const answer = await calls.ask(undefined, 'askMembers', request)
+          return isInDoubt ? afterDoubt(answer) : answer
+        },
+      )
+    },
+    answerQuestion: (answer) =>
+      client.ask({ what: "a member's answer", timeoutMs: REPAIR_MS }, 'answerQuestion', answer),
     schedule(request) {
       const what = `a change of the records scheduled for ${request.topic}`
       return client.ask({ what, remedy: SCHEDULE_REMEDY, repeatMsMax: REPEAT_MS_MAX }, 'schedule', request)

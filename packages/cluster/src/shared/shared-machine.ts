@@ -15,7 +15,7 @@ export interface Channel {
   close(): void
 }
 
-export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after'> {
+export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after' | 'random'> {
   readonly pid: number
   /** Unique among all processes that have ever shared the log. */
   readonly process: string

@@ -60,6 +60,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
     process: id,
     nowMs: () => performance.now(),
     dateMs: () => Date.now(),
+    random: Math.random,
     after(ms, action) {
       const timer = setTimeout(action, ms).unref()
       return { cancel: () => clearTimeout(timer) }

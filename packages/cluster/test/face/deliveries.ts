@@ -33,6 +33,92 @@ export function deliveryTests(host: Host): void {
     expect(again).toEqual([7])
   })
 
+  test.each(['each', 'transform'] as const)(
+    'the records that %s has in flight are listed, retried and given up',
+    async (how) => {
+      const [name, dead] = [`stuck-${how}`, `stuck-${how}.dead`]
+      const walrus = await host.walrus({ produce: [name, dead], consume: [name, dead], group: ['crew'] })
+      const topic = await walrus.topic<string>(name, { codec: 'utf8' })
+      for (const value of ['hangs', 'fails', 'fails', 'fine']) await topic.append(value, { key: value })
+      await expect(topic.inFlight('crew')).rejects.toMatchObject({ code: 'UNKNOWN_GROUP' })
+      const signals: AbortSignal[] = []
+      const consumer = topic.consumer('crew', { name: 'worker' })
+      const startMs = Date.now()
+      const running = consumer[how](
+        ({ value }, { attempt, signal }) => {
+          if (value === 'fails') throw new Error(`attempt ${attempt} failed`)
+          return value === 'hangs' && new Promise(() => signals.push(signal))
+        },
+        { parallel: 4, retryMs: () => 3_600_000, deadLetters: dead },
+      )
+      await until(
+        'one is handled and one has failed',
+        async () => consumer.stats().handled === 1 && consumer.stats().retrying === 1,
+      )
+      const member = { name: 'worker', pid: process.pid }
+      const [hung, failing, ...others] = await topic.inFlight('crew')
+      expect(hung).toMatchObject({
+        partition: 0,
+        offset: 0,
+        state: 'running',
+        attempt: 1,
+        dueAt: null,
+        error: null,
+        member,
+      })
+      expect(failing).toMatchObject({
+        offset: 1,
+        state: 'retrying',
+        attempt: 1,
+        error: 'Error: attempt 1 failed',
+        member,
+      })
+      expect([others, Buffer.from(failing.key!).toString()]).toEqual([[], 'fails'])
+      expect(hung.startedAt).toBeGreaterThan(startMs - 1000)
+      expect(failing.dueAt! - failing.startedAt!).toBeGreaterThanOrEqual(3_600_000)
+      expect(await topic.inFlight('crew', { limit: 1 })).toMatchObject([{ offset: 0 }])
+
+      expect(await topic.retryNow('crew', hung)).toBe(false)
+      for (const offset of [2, 3, 99]) expect(await topic.failNow('crew', { partition: 0, offset })).toBe(false)
+      expect(await topic.retryNow('crew', failing)).toBe(true)
+      await until('the retry has failed', async () => consumer.stats().failed === 2)
+      expect([await topic.failNow('crew', hung), await topic.failNow('crew', failing)]).toEqual([true, true])
+      expect(signals.map(({ reason }) => reason.code)).toEqual(['HANDLER_ABORTED'])
+      expect(await topic.failNow('crew', hung)).toBe(false)
+      await until('the next record has failed', async () => consumer.stats().retrying === 1)
+      await consumer.close()
+      await running
+      const { letters } = await (await walrus.topic(dead)).deadLetters()
+      expect(letters.map(({ cause }) => cause)).toMatchObject([
+        { offset: 0, attempts: 1, error: expect.stringContaining('HANDLER_ABORTED') },
+        { offset: 1, attempts: 2, error: expect.stringMatching(/HANDLER_ABORTED.*attempt 2 failed/) },
+      ])
+      const stored = await topic.inFlight('crew')
+      expect(stored).toMatchObject([{ offset: 2, state: 'retrying', attempt: 1, error: null, member: null }])
+      expect(await topic.retryNow('crew', stored[0])).toBe(false)
+    },
+  )
+
+  test('a read from the end hands out positions at once, and a later read misses nothing', async () => {
+    const topic = await (await host.walrus(uses('feed'))).topic<string>('feed', { codec: 'utf8', partitions: 3 })
+    for (const partition of [0, 1]) await topic.producer({ partition }).append('old')
+    let positions: string[] = []
+    for await (const batch of topic.read({ from: 'end', positions, follow: true })) {
+      expect([...batch]).toEqual([])
+      positions = batch.positions
+      break
+    }
+    for (const partition of [0, 1, 2]) await topic.producer({ partition }).append(`new ${partition}`)
+    for (const expected of [['new 0', 'new 1', 'new 2'], []]) {
+      const values: string[] = []
+      for await (const batch of topic.read({ from: 'end', positions })) {
+        for (const { value } of batch) values.push(value)
+        positions = batch.positions
+      }
+      expect(values).toEqual(expected)
+    }
+  })
+
   test('each() without follow also handles the records after the end that its client last heard of', async () => {
     const walrus = await host.walrus(uses('memos', 'clerk'))
     const memos = await walrus.topic<number>('memos', { codec: 'json' })

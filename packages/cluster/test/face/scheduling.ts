@@ -12,6 +12,15 @@ const untilPending = (topic: Topic, count: number): Promise<void> =>
 const listed = ({ id, dueMs }: Scheduled): Scheduled => ({ id, dueMs })
 
 export function schedulingTests(host: Host): void {
+  test('a recurring record is paused and resumed', async () => {
+    const topic = await (await host.walrus(uses('paused-jobs'))).topic<string>('paused-jobs', JSON_CODEC)
+    const { dueMs } = await topic.schedule('tick', { id: 'tick', everyMs: HOUR_MS })
+    expect([await topic.pauseScheduled('tick'), await topic.pauseScheduled('other')]).toEqual([true, false])
+    expect((await topic.scheduled()).records).toMatchObject([{ id: 'tick', isPaused: true }])
+    expect(await topic.resumeScheduled('tick')).toBe(true)
+    expect((await topic.scheduled()).records.map(listed)).toEqual([{ id: 'tick', dueMs }])
+  })
+
   test('scheduled records are appended in order of due time, with their keys and headers', async () => {
     const walrus = await host.walrus(uses('later'))
     const topic = await walrus.topic<string>('later', JSON_CODEC)

@@ -233,6 +233,8 @@ class FuzzedNode {
       leave: [member.id],
       groups: [topic],
       changeGroup: [{ ...member, cursors: [{ partition: 0, generation: null, offset: 0 }], isWhole: false }],
+      askMembers: [{ ...member, question: { kind: 'retry', partition: 0, offset: 0 } }],
+      answerQuestion: [{ member: member.id, id: 1, answer: [] }],
       shortenCursors: [],
       transact: [
         {

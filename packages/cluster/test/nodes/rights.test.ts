@@ -98,6 +98,8 @@ const CASES: Cases = {
   GET: 'GET trips',
   attend: () => [member()],
   leave: () => [8],
+  answerQuestion: () => [{ member: 8, id: 1, answer: 'nothing' }],
+  askMembers: () => [{ ...member(), group: 'idle', question: { kind: 'list', limit: 1 } }],
   shortenCursors: () => [],
   changeGroup: () => [
     { ...member(), group: 'idle', cursors: [{ partition: 0, generation: null, offset: null }], isWhole: false },

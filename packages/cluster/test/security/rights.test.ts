@@ -35,10 +35,10 @@ describe('authorization', () => {
     for (const [name, { needs }] of Object.entries(RIGHTS_TABLE))
       byNeed[needs] = `${byNeed[needs] ?? ''} ${name}`.trim()
     expect(byNeed).toEqual({
-      any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave transact',
+      any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave answerQuestion transact',
       describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule scheduleJobs PUT',
-      consume: 'read follow cleaned purged offsetOfTime scheduledRecords FETCH GET attend changeGroup',
+      consume: 'read follow cleaned purged offsetOfTime scheduledRecords FETCH GET attend askMembers changeGroup',
       group: 'shortenCursors',
       admin: 'trim trimAs alterTopic deleteTopic',
       monitor: 'status threads balance /metrics',
@@ -234,7 +234,7 @@ describe('opening a topic', () => {
 
 test('a group member is bound to the token with which it joined', async () => {
   const coordinator = new GroupCoordinator({
-    machine: { after: () => ({ cancel() {} }) },
+    machine: { after: () => ({ cancel() {} }), random: Math.random },
     cursors: { table: new CursorTable(), write: async () => {}, catchUp: async () => {} },
     claimed: Promise.resolve(),
     endsOf: async () => ({ first: 0, next: 0 }),

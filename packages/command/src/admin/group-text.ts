@@ -1,7 +1,8 @@
 // Formats the output of `walrus group`. For a local log, group members are known only through the console of the writing process.
 
-import type { GroupDescription, GroupReset } from '@walrus-log/actors'
+import type { GroupDescription, GroupReset, RecordPlace } from '@walrus-log/actors'
 import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
+import type { OutputOf } from '@walrus-log/console/internal/operations/table.js'
 import type { CommonOptions } from '../context.js'
 import { locationOf } from '../log/open-log.js'
 import { count, lagNotes } from '../output/numbers.js'
@@ -74,6 +75,28 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
       ? [renderTable(['member', 'name', 'host', 'process'], named, stdout)]
       : []),
   ].join('\n')
+}
+
+export function inFlightText({ records }: OutputOf<'inFlight'>, stdout: Output): string {
+  if (records.length === 0) return 'No record is running or waiting for a retry'
+  const time = (ms: number | null): string => (ms === null ? '-' : new Date(ms).toJSON())
+  const rows = records.map(({ partition, offset, key, state, attempt, startedAt, dueAt, member }) => [
+    ...[`${partition}/${offset}`, printable(key?.text ?? '-'), state, String(attempt), time(startedAt), time(dueAt)],
+    member === null ? '-' : printable(`${member.pid} on ${member.host}`),
+  ])
+  const errors = records.flatMap(({ partition, offset, error }) =>
+    error === null ? [] : `${partition}/${offset}: ${printable(error)}`,
+  )
+  return [
+    renderTable(['record', 'key', 'state', 'attempt', 'started', 'next attempt', 'process'], rows, stdout, 3),
+    ...errors,
+  ].join('\n')
+}
+
+export function repairText(verb: 'retry' | 'fail', { partition, offset }: RecordPlace, isDone: boolean): string {
+  const name = `record ${partition}/${offset}`
+  if (isDone) return verb === 'retry' ? `The retry of ${name} is due` : `Made ${name} a dead letter`
+  return `Nothing was changed, because no consumer has ${name} ${verb === 'retry' ? 'in a backoff' : 'in flight'}`
 }
 
 export function pauseText({ topic, group, members, lag, isPaused }: GroupDescription): string {

@@ -1,14 +1,22 @@
-// `walrus group`, with its subcommands `list`, `describe`, `pause`, `resume`, `reset` and `delete`.
+// `walrus group`, with its subcommands `list`, `describe`, `in-flight`, `retry`, `fail`, `pause`, `resume`, `reset` and `delete`.
 
-import type { ResetGroupOptions } from '@walrus-log/actors'
+import type { RecordPlace, ResetGroupOptions } from '@walrus-log/actors'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
-import { EXIT_OK } from '../exit-code.js'
+import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform, timeAsText } from '../log/perform.js'
 import { parseCount, parseFrom } from '../options/option-values.js'
-import { deletionText, descriptionText, listText, pauseText, resetText } from './group-text.js'
+import {
+  deletionText,
+  descriptionText,
+  inFlightText,
+  listText,
+  pauseText,
+  repairText,
+  resetText,
+} from './group-text.js'
 
 interface ChangeOptions extends CommonOptions {
   dryRun?: boolean
@@ -46,6 +54,30 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
         return print(options, description, () => descriptionText(description, options, stdout))
       }),
   )
+  groupCommand('in-flight', "list a group's running and retrying records, oldest first")
+    .option('--limit <count>', 'list at most this many (default: 100)', parseCount)
+    .action((topic: string, group: string, options: CommonOptions & { limit?: number }) =>
+      action(async () => {
+        const listed = await perform('inFlight', { topic, group, limit: options.limit }, options, { stderr })
+        return print(options, { topic, group, ...listed }, () => inFlightText(listed, stdout))
+      }),
+    )
+  for (const [verb, operation, description] of [
+    ['retry', 'retryNow', "end a record's backoff"],
+    ['fail', 'failNow', "abort a record's call or retries, and make it a dead letter"],
+  ] as const) {
+    groupCommand(verb, description)
+      .requiredOption('--partition <number>', "the record's partition", parseCount)
+      .requiredOption('--offset <number>', "the record's offset", parseCount)
+      .action((topic: string, group: string, options: CommonOptions & RecordPlace) =>
+        action(async () => {
+          const input = { topic, group, partition: options.partition, offset: options.offset }
+          const { isDone } = await perform(operation, input, options, { stderr })
+          print(options, { ...input, isDone }, () => repairText(verb, input, isDone))
+          return isDone ? EXIT_OK : EXIT_FAILED
+        }),
+      )
+  }
   for (const [verb, operation, description] of [
     ['pause', 'pauseGroup', "stop a group's deliveries, also across restarts"],
     ['resume', 'resumeGroup', 'resume a paused group'],

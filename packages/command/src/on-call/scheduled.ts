@@ -1,4 +1,4 @@
-// `walrus scheduled`: lists, runs and cancels scheduled and recurring records.
+// `walrus scheduled`: lists, runs, pauses and cancels scheduled and recurring records.
 
 import type { ShownScheduled } from '@walrus-log/console/internal/operations/scheduled.js'
 import type { Command } from 'commander'
@@ -23,7 +23,7 @@ export function addScheduled(program: Command, context: CommandContext, action: 
   const { stdout, stderr } = context
   const notPending = (topic: string, id: string): void =>
     stderr.line(printable(`No record ${id} is pending for ${topic}; it may have been appended or cancelled already`))
-  const parent = program.command('scheduled').description('list, run and cancel scheduled and recurring records')
+  const parent = program.command('scheduled').description('list, run, pause and cancel scheduled and recurring records')
   parent
     .command('list')
     .description('list scheduled records, in the order in which they are due')
@@ -49,6 +49,26 @@ export function addScheduled(program: Command, context: CommandContext, action: 
         return isDue ? EXIT_OK : EXIT_FAILED
       }),
     )
+  for (const [verb, operation, done, description] of [
+    ['pause', 'pauseScheduled', 'paused', 'pause a recurring record, also across restarts'],
+    ['resume', 'resumeScheduled', 'resumed', 'resume a recurring record with its next occurrence'],
+  ] as const) {
+    parent
+      .command(verb)
+      .description(description)
+      .argument('<topic>')
+      .argument('<id>', ID)
+      .option('--json', 'print one JSON object')
+      .action((topic: string, id: string, options: CommonOptions) =>
+        action(async () => {
+          const { isFound } = await perform(operation, { topic, id }, options, { stderr })
+          if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, id, isFound }))
+          else if (isFound) stdout.line(printable(`Record ${id} of ${topic} is ${done}`))
+          else stderr.line(printable(`${topic} has no recurring record ${id}`))
+          return isFound ? EXIT_OK : EXIT_FAILED
+        }),
+      )
+  }
   parent
     .command('cancel')
     .description('cancel a scheduled record; all future occurrences of a recurring one end')
@@ -93,13 +113,16 @@ export const recurringMark = ({ schedule }: { schedule?: string | undefined }): 
 
 /** Never truncates the id, because `run` and `cancel` need all of it. */
 function lineOf(record: ShownScheduled, showsTopic: boolean, { isTerminal, columns = 120 }: Output): string {
-  const { topic, id, dueMs, key, value } = record
-  const head = printable(`${showsTopic ? `${topic}  ` : ''}${id}  ${timeText(dueMs)}  ${recurringMark(record)}`)
+  const { topic, id, key, value } = record
+  const head = printable(`${showsTopic ? `${topic}  ` : ''}${id}  ${dueText(record)}  ${recurringMark(record)}`)
   const rest = `${key === null ? '' : `${shownText(key)}  `}${shownText(value)}`
   return head + fitted(rest, { isTerminal, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
 }
 
-function rowOf({ topic, id, schedule, dueMs, lastMs, missed }: ShownScheduled): string[] {
+const dueText = ({ dueMs, isPaused }: ShownScheduled): string => (isPaused ? 'paused' : timeText(dueMs))
+
+function rowOf(record: ShownScheduled): string[] {
+  const { topic, id, schedule, lastMs, missed } = record
   const last = lastMs === undefined ? 'never' : timeText(lastMs)
-  return [topic, id, schedule!, timeText(dueMs), last, missed!].map(printable)
+  return [topic, id, schedule!, dueText(record), last, missed!].map(printable)
 }

@@ -7,7 +7,7 @@ import { call, settings, useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, duration, position } from '../format.js'
 import { lettersOfGroup, useLive } from '../live.js'
-import { Await, Badge, Card, Field, Figures, Heading, Table, Text } from '../parts.js'
+import { Await, Badge, Card, Field, Figures, Heading, Key, Table, Text, Time } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { RecordLink } from './records.js'
 
@@ -78,6 +78,65 @@ export const outputLinks = (outputs: readonly string[]): JSX.Element[] =>
     </a>
   ))
 
+function InFlight(name: Name): JSX.Element {
+  const loaded = useCall('inFlight', name, 2000)
+  const { topic } = name
+  const plan = (repair: 'retryNow' | 'failNow', partition: number, offset: number): Plan => ({
+    effect:
+      repair === 'retryNow'
+        ? 'Its next attempt starts as soon as its consumer has room.'
+        : 'Its call is aborted, and it becomes a dead letter. A handler that ignores its signal keeps running.',
+    run: async () => {
+      const { isDone } = await call(repair, { ...name, partition, offset })
+      if (!isDone) return 'Nothing was changed, because the record has moved on.'
+      return repair === 'retryNow' ? 'The retry is due.' : 'The record is a dead letter.'
+    },
+  })
+  return (
+    <Card title="In flight">
+      <Await of={loaded}>
+        {({ records }) => (
+          <Table
+            head={['Record', 'Key', 'State', '#Attempt', 'Started', 'Next attempt', '*Last error', '#Process', '']}
+            empty="No record is running or waiting for a retry."
+            rows={records.map(({ partition, offset, key, state, attempt, startedAt, dueAt, error, member }) => [
+              <RecordLink key="record" topic={topic} record={{ partition, offset }} />,
+              <Key key="key" shown={key} />,
+              <Badge key="state" tone={state === 'running' ? 'info' : 'warning'}>
+                {state}
+              </Badge>,
+              attempt,
+              startedAt === null ? '–' : <Time key="started" ms={startedAt} isRelative />,
+              dueAt === null ? '–' : <Time key="due" ms={dueAt} isRelative />,
+              <Text key="error" text={error ?? '–'} />,
+              member?.pid ?? '–',
+              member && (
+                <div key="actions" class="actions">
+                  {state === 'retrying' && (
+                    <Action
+                      label="Retry now"
+                      title="Retry this record now?"
+                      topic={topic}
+                      plan={() => plan('retryNow', partition, offset)}
+                    />
+                  )}
+                  <Action
+                    label="Give up"
+                    title="Give this record up?"
+                    topic={topic}
+                    isDestructive
+                    plan={() => plan('failNow', partition, offset)}
+                  />
+                </div>
+              ),
+            ])}
+          />
+        )}
+      </Await>
+    </Card>
+  )
+}
+
 export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
   const name = { topic, group }
   const loaded = useCall('group', name, 2000)
@@ -135,6 +194,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 ['Dead letters', dead.text, dead.pending > 0 && 'bad'],
               ]}
             />
+            <InFlight {...name} />
             {outputs && (
               <Card title="Writes to">
                 <Table head={['*Topic']} empty="" rows={outputLinks(outputs).map((link) => [link])} />

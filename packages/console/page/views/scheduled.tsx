@@ -15,9 +15,9 @@ const FAILURES_SHOWN = 20
 const GONE = 'It was already appended, or cancelled.'
 
 export function ScheduledActions({
-  record: { topic, id, dueMs, schedule },
+  record: { topic, id, dueMs, schedule, isPaused },
 }: {
-  record: Pick<ShownScheduled, 'topic' | 'id' | 'dueMs'> & { schedule?: string | undefined }
+  record: Pick<ShownScheduled, 'topic' | 'id' | 'dueMs' | 'isPaused'> & { schedule?: string | undefined }
 }): JSX.Element {
   const kind = schedule ? 'recurring' : 'scheduled'
   const name = (
@@ -40,8 +40,8 @@ export function ScheduledActions({
   const cancelling = {
     effect: schedule ? (
       <p>
-        All future occurrences of {name} in {topic} end, until an application schedules it again. The next one is due at{' '}
-        {utc(dueMs)}.
+        All future occurrences of {name} in {topic} end, until an application schedules it again.
+        {!isPaused && ` The next one is due at ${utc(dueMs)}.`}
       </p>
     ) : (
       <p>
@@ -50,9 +50,28 @@ export function ScheduledActions({
     ),
     run: async () => ((await call('unschedule', { topic, id })).cancelled ? 'The record is cancelled.' : GONE),
   }
+  const toggling = {
+    effect: (
+      <p>
+        {name}{' '}
+        {isPaused
+          ? 'continues with its next occurrence'
+          : 'has no occurrences until it is resumed, also after a restart'}
+        .
+      </p>
+    ),
+    run: async () => {
+      const { isFound } = await call(isPaused ? 'resumeScheduled' : 'pauseScheduled', { topic, id })
+      return isFound ? `The record is ${isPaused ? 'resumed' : 'paused'}.` : GONE
+    },
+  }
+  const toggle = isPaused ? 'Resume' : 'Pause'
   return (
     <span class="actions">
       <Action label="Run now" title={`Run this ${kind} record now?`} topic={topic} plan={() => running} />
+      {schedule && (
+        <Action label={toggle} title={`${toggle} this recurring record?`} topic={topic} plan={() => toggling} />
+      )}
       <Action
         label="Unschedule"
         title={`Cancel this ${kind} record?`}
@@ -67,12 +86,15 @@ export function ScheduledActions({
 const coverageOf = ({ count: all, records }: Listing): string =>
   all > records.length ? `the next ${count(records.length)} of ${count(all)}` : count(all)
 
-const Moment = ({ ms }: { ms: number }): JSX.Element => (
-  <div>
-    <Time ms={ms} isRelative />
-    <div class="mono faint">{utc(ms).replace(/\.\d+/, '')}</div>
-  </div>
-)
+const Moment = ({ record: { dueMs: ms, isPaused } }: { record: ShownScheduled }): JSX.Element =>
+  isPaused ? (
+    <Badge tone="warning">paused</Badge>
+  ) : (
+    <div>
+      <Time ms={ms} isRelative />
+      <div class="mono faint">{utc(ms).replace(/\.\d+/, '')}</div>
+    </div>
+  )
 
 const Recurring = ({ listing }: { listing: Listing }): JSX.Element => (
   <Card title="Recurring records" aside={coverageOf(listing)}>
@@ -92,7 +114,7 @@ const Recurring = ({ listing }: { listing: Listing }): JSX.Element => (
           </div>
           <span class="faint">{record.missed === 'each' ? 'runs each missed time' : 'runs once after an outage'}</span>
         </>,
-        <Moment key="next" ms={record.dueMs} />,
+        <Moment key="next" record={record} />,
         record.lastMs === undefined ? 'never' : <Time key="last" ms={record.lastMs} isRelative />,
         <ScheduledActions key="actions" record={record} />,
       ])}
@@ -137,7 +159,7 @@ export function ScheduledView({ topic = '' }: Params): JSX.Element {
               head={['Due', 'Key', '*Id and value', '']}
               empty="No record is scheduled for this topic."
               rows={listing.records.map((record) => [
-                <Moment key="due" ms={record.dueMs} />,
+                <Moment key="due" record={record} />,
                 <Key key="key" shown={record.key} />,
                 <>
                   <Text text={record.id} /> {record.schedule && <Badge tone="info">recurring</Badge>}

@@ -2,6 +2,7 @@
 
 import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
 import { pushAll, systemErrorCode } from '@walrus-log/core'
+import { showBytes } from '../records/shown.js'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
 import {
@@ -14,6 +15,7 @@ import {
   text,
   time,
   whole,
+  wholeUpTo,
 } from './operation.js'
 
 export interface ListedGroup extends GroupDescription {
@@ -22,6 +24,8 @@ export interface ListedGroup extends GroupDescription {
 }
 
 const GROUP = { topic: text, group: text }
+
+const RECORD = { ...GROUP, partition: whole, offset: whole }
 
 const target = z
   .union([z.enum(['start', 'end']), whole, time, z.record(z.string(), whole), offsetsByPartition])
@@ -42,6 +46,20 @@ export const GROUP_OPERATIONS = {
       return input.withLetters ? (await withLetters(walrus, [description], signal))[0] : description
     },
   ),
+  inFlight: operation(
+    { prefersWriter: true },
+    { ...GROUP, limit: wholeUpTo(1000, 100) },
+    async ({ walrus, signal }, { topic, group, limit }) => {
+      const records = await (await existingTopic(walrus, topic)).inFlight(group, { limit, signal })
+      return { records: records.map(({ key, ...record }) => ({ ...record, key: key && showBytes(key) })) }
+    },
+  ),
+  retryNow: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, group, ...record }) => ({
+    isDone: await (await existingTopic(walrus, topic)).retryNow(group, record, { signal }),
+  })),
+  failNow: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, group, ...record }) => ({
+    isDone: await (await existingTopic(walrus, topic)).failNow(group, record, { signal }),
+  })),
   planReset: operation(
     { prefersWriter: true },
     { ...GROUP, to: target, partition: optionalWhole },

@@ -66,6 +66,12 @@ export const SCHEDULED_OPERATIONS = {
   runScheduled: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
     isDue: await (await existingTopic(walrus, topic)).runScheduled(id, { signal }),
   })),
+  pauseScheduled: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
+    isFound: await (await existingTopic(walrus, topic)).pauseScheduled(id, { signal }),
+  })),
+  resumeScheduled: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
+    isFound: await (await existingTopic(walrus, topic)).resumeScheduled(id, { signal }),
+  })),
   unschedule: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
     cancelled: await (await existingTopic(walrus, topic)).unschedule(id, { signal }),
   })),
@@ -77,9 +83,9 @@ const byDueTime = (one: ShownScheduled, other: ShownScheduled): number => one.du
 async function listingOf(topic: Topic<unknown>, options: ListScheduledOptions, lengthMax?: number): Promise<Listing> {
   const { count, records } = await topic.scheduled(options)
   const show = (record: PendingRecord): ShownScheduled => {
-    const { id, dueMs, partition, key, cron, timeZone, everyMs, missed, lastMs } = record
+    const { id, dueMs, partition, key, cron, timeZone, everyMs, missed, lastMs, isPaused } = record
     return {
-      ...{ topic: topic.name, id, dueMs, partition },
+      ...{ topic: topic.name, id, dueMs, partition, ...(isPaused && { isPaused }) },
       ...{ schedule: scheduleText(record), cron, timeZone, everyMs, missed, lastMs },
       ...{ key: key && showBytes(key), value: showStored(record, topic.config.codec, lengthMax) },
     }

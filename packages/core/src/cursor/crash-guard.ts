@@ -2,7 +2,7 @@
 
 import { type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
 import { type Delivery, INTERRUPTED, type OpenRecords } from './open-records.js'
-import type { ReadyQueues } from './ready-queues.js'
+import type { Ready } from './ready-queues.js'
 
 /** Tracks the first handler calls in a newly assigned partition. Any record that crashed the previous owner is likely among them. */
 interface Watch {
@@ -72,6 +72,13 @@ export class CrashGuard<Item> {
     return this.#next !== undefined
   }
 
+  /** Whether no call can start until the `running` ones have ended. */
+  awaitsCalls(running: number): boolean {
+    const next = this.#next
+    if (next === undefined || running === 0) return this.#alone !== undefined
+    return next.suspicion !== 0 || this.#watches.get(next.of)?.isIsolating === true
+  }
+
   /** Whether calls are blocked until the next commit. */
   get awaitsCommit(): boolean {
     return this.#unmarked !== undefined || this.#next?.of.isSettled === false
@@ -90,7 +97,7 @@ export class CrashGuard<Item> {
   }
 
   /** Returns the record to start as call `number`, if any. `running` is the number of calls in progress. */
-  take(ready: ReadyQueues<Item>, running: number, number: number): Delivery<Item> | undefined {
+  take(ready: Ready<Item>, running: number, number: number): Delivery<Item> | undefined {
     if (this.#alone !== undefined || this.#unmarked !== undefined) return undefined
     const delivery = this.#next ?? ready.take()
     if (delivery === undefined) return undefined

@@ -8,13 +8,14 @@ export const INTERRUPTED = 4
 /** A record that is not handled yet. */
 export class Delivery<Item> {
   readonly of: OpenRecords<Item>
-  readonly offset: number
+  /** Changes only in `supersede`. */
+  offset: number
   /** Undefined while the record is known only from the cursor's marks. */
   item: Item | undefined = undefined
   bytes = 0
-  /** Records with the same key run in order. Undefined if the record has no ordering constraint. */
+  /** Undefined if the record has no key, or if no rule needs it. */
   key: string | undefined = undefined
-  /** The next record with the same key, which waits for this one. */
+  /** The next record with the same key or in the same partition, if it waits for this one. */
   follower: Delivery<Item> | undefined = undefined
   /** The record's position in read order, across all partitions. */
   arrival = 0
@@ -25,6 +26,8 @@ export class Delivery<Item> {
   dueMs = 0
   /** `RUNS_ALONE`, `HAS_CRASHED` and `INTERRUPTED`. */
   suspicion = 0
+  /** The caller's note on the latest attempt. */
+  note: unknown = undefined
   /** Its neighbours in offset order. */
   before: Delivery<Item> | undefined = undefined
   after: Delivery<Item> | undefined = undefined
@@ -32,6 +35,11 @@ export class Delivery<Item> {
   constructor(of: OpenRecords<Item>, offset: number) {
     this.of = of
     this.offset = offset
+  }
+
+  /** Whether no attempt is known, and none is being prepared. */
+  get isUntouched(): boolean {
+    return this.number === 0 && this.tries === 0 && this.suspicion === 0
   }
 
   get hasCrashed(): boolean {
@@ -157,6 +165,25 @@ export class OpenRecords<Item> {
     this.#touch(delivery)
   }
 
+  /** Counts the record of `older` as handled, and gives that object the record of `newer`, which thereby gets its place in all queues. */
+  supersede(older: Delivery<Item>, newer: Delivery<Item>): void {
+    assert(
+      older.isUntouched && newer.isUntouched && older.offset < newer.offset,
+      'a record supersedes an earlier one that has not started',
+    )
+    this.handled(older)
+    const { offset, item, bytes, before, after } = newer
+    older.offset = offset
+    older.item = item
+    older.bytes = bytes
+    older.before = before
+    older.after = after
+    if (before === undefined) this.#first = older
+    else before.after = older
+    if (after === undefined) this.#last = older
+    else after.before = older
+  }
+
   failed(delivery: Delivery<Item>, dueMs: number): void {
     if (delivery.tries++ === 0) this.retrying++
     delivery.dueMs = dueMs
@@ -185,6 +212,11 @@ export class OpenRecords<Item> {
       each.suspicion = suspects[index + 1]
       index += 2
     }
+  }
+
+  /** The records that have been read, in offset order. */
+  *loadedRecords(): Generator<Delivery<Item>> {
+    for (let each = this.#first; each?.item !== undefined; each = each.after) yield each
   }
 
   *suspects(): Generator<Delivery<Item>> {

@@ -1,5 +1,7 @@
-import type { Delivery, OpenRecords } from './open-records.js'
+import type { Delivery } from './open-records.js'
 import { Heap, Queue } from './queues.js'
+
+export type Ready<Item> = Pick<ReadyQueues<Item>, keyof ReadyQueues<Item>>
 
 /** Holds the records that are not blocked by another record, and chooses which runs next. Pure. */
 export class ReadyQueues<Item> {
@@ -44,12 +46,13 @@ export class ReadyQueues<Item> {
     return fresh !== undefined && fresh.arrival < freed.arrival ? this.#fresh.take() : this.#freed.take()
   }
 
-  /** Moves a partition's records to `parked`. */
-  park(open: OpenRecords<Item>, parked: Delivery<Item>[]): void {
+  /** Moves the records that pass the test to `removed`. */
+  remove(isRemoved: (delivery: Delivery<Item>) => boolean, removed: Delivery<Item>[]): void {
     for (const queue of [this.#fresh, this.#freed, this.#due, this.#later]) {
       queue.keep((delivery) => {
-        if (delivery.of === open) parked.push(delivery)
-        return delivery.of !== open
+        if (!isRemoved(delivery)) return true
+        removed.push(delivery)
+        return false
       })
     }
   }

@@ -4,21 +4,24 @@
 import { assert } from '../errors.js'
 import { CrashGuard } from './crash-guard.js'
 import { Drain } from './drain.js'
+import { type KeyLimits, KeyQueues } from './key-queues.js'
 import { type Cursor, OPEN_RECORDS_MAX, openCount } from './marks.js'
 import { type Delivery, OpenRecords } from './open-records.js'
 import type { Checkpoint, Commit } from './progress.js'
 import { RateLimit } from './rate-limit.js'
-import { ReadyQueues } from './ready-queues.js'
+import { type Ready, ReadyQueues } from './ready-queues.js'
 
 /** Which records are delivered in order: those with the same key, those in the same partition, or none. */
 export type DeliveryOrder = 'key' | 'partition' | 'none'
 
-export interface DeliveryRules {
+export interface DeliveryRules<Item = unknown> extends KeyLimits {
   parallel: number
   order: DeliveryOrder
   checkpoint: Checkpoint
-  /** Limit on calls started per second. If it is set, call `wake` before each `start`. */
+  /** Limit on calls started per second. If it or `ratePerSecondPerKey` is set, call `wake` before each `start`. */
   ratePerSecond?: number | undefined
+  /** If this is set, a record supersedes its key's previous one if that has not started, and if both pass this test. Not with order 'partition'. */
+  coalesces?: ((item: Item) => boolean) | undefined
   /** Whether to detect records that crash the process. Detection relies on commits, so this option has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
   /** Returns the latest possible due time of a retry. Any later stored time must have come from a clock that was running ahead. */
@@ -69,13 +72,15 @@ const BACKLOG_COMMIT_PAUSE_MS = 50
  * The counters count attempts. Invariants:
  *
  *   durable <= begun <= ended <= started
- *   started - ended <= parallel
+ *   started - ended <= parallel, apart from the attempts of `startToBury`
  *   started - durable <= repeatsMax, which bounds the attempts that a crash repeats
- *   only a key's first unhandled record is ready, running, later or parked by a `Drain`
+ *   with an order, only a key's first unhandled record is ready, running, later or parked by a `Drain`
  *
- * A ready record may still wait for the `RateLimit` and the `CrashGuard`.
+ * A ready record may still wait for the `RateLimit`, the `CrashGuard` and the limits of its key.
  */
 export class RetryScheduler<Item> {
+  /** Whether a rule chooses among the keys. Each partition is then read as far as its limits allow. */
+  readonly looksAhead: boolean
   readonly #parallel: number
   readonly #order: DeliveryOrder
   readonly #isManual: boolean
@@ -86,7 +91,10 @@ export class RetryScheduler<Item> {
   readonly #openBytesMax: number
   readonly #partitions = new Map<number, OpenRecords<Item>>()
   readonly #draining = new Set<OpenRecords<Item>>()
-  readonly #queues = new ReadyQueues<Item>()
+  readonly #queues: Ready<Item>
+  /** The same object as `#queues`, if there are limits for each key. */
+  readonly #keys: KeyQueues<Item> | undefined
+  readonly #coalesces: DeliveryRules<Item>['coalesces']
   readonly #rate: RateLimit | undefined
   readonly #guard: CrashGuard<Item> | undefined
   #isPaused = false
@@ -105,8 +113,13 @@ export class RetryScheduler<Item> {
   #failed = 0
   #dead = 0
 
-  constructor(rules: DeliveryRules) {
+  constructor(rules: DeliveryRules<Item>) {
     const { parallel, order, checkpoint, ratePerSecond, countsCrashes, openMax, openBytesMax } = rules
+    assert(rules.coalesces === undefined || order !== 'partition', 'coalescing changes the order of a partition')
+    this.#keys = (rules.parallelPerKey ?? rules.ratePerSecondPerKey) === undefined ? undefined : new KeyQueues(rules)
+    this.#queues = this.#keys ?? new ReadyQueues()
+    this.#coalesces = rules.coalesces
+    this.looksAhead = this.#keys !== undefined || this.#coalesces !== undefined
     this.#dueMsMax = rules.dueMsMax
     this.#hasBacklog = rules.hasBacklog
     this.#parallel = parallel
@@ -128,7 +141,11 @@ export class RetryScheduler<Item> {
   set isPaused(isPaused: boolean) {
     this.#isPaused = isPaused
     // Requeue the record that was about to start, so that it is not blamed if the process is killed during the pause.
-    const next = isPaused ? this.#guard?.takeBack() : undefined
+    if (isPaused) this.#requeueNext()
+  }
+
+  #requeueNext(): void {
+    const next = this.#guard?.takeBack()
     if (next !== undefined) this.#queue(next)
   }
 
@@ -167,7 +184,7 @@ export class RetryScheduler<Item> {
     const { parked } = open.drain!
     const next = this.#guard?.takeBack(open)
     if (next !== undefined) parked.push(next)
-    this.#queues.park(open, parked)
+    this.#queues.remove(({ of }) => of === open, parked)
   }
 
   /** Queues a record that is not blocked by another record. */
@@ -197,11 +214,11 @@ export class RetryScheduler<Item> {
 
   /** Prefetching starts when `isLow` is true, and continues until `wantsMore` is false. The two thresholds let reads be batched. */
   get isLow(): boolean {
-    return this.#ready < this.#parallel + READ_AHEAD / 4
+    return this.looksAhead || this.#ready < this.#parallel + READ_AHEAD / 4
   }
 
   get wantsMore(): boolean {
-    return this.#ready < this.#parallel + READ_AHEAD
+    return this.looksAhead || this.#ready < this.#parallel + READ_AHEAD
   }
 
   /** Whether the partition's next record may be offered. Records listed in the cursor's marks already count towards the limit. */
@@ -221,24 +238,47 @@ export class RetryScheduler<Item> {
     return this.#openBytesMax * Math.min(FULL_PARTITIONS_MAX / this.#partitions.size, 1)
   }
 
-  /** Adds the partition's next record. `key` is used only with order 'key'. */
+  /** Adds the partition's next record. `key` is needed only with order 'key', or if the scheduler `looksAhead`. */
   offer(open: OpenRecords<Item>, offset: number, key: string | undefined, item: Item, bytes: number): void {
     const delivery = open.read(offset, item, bytes)
     if (delivery === undefined) return
     this.#loaded++
     this.#loadedBytes += bytes
     delivery.arrival = this.#arrivals++
-    delivery.key = this.#order === 'key' ? key : this.#order === 'partition' ? '' : undefined
-    if (delivery.key !== undefined) {
-      const last = open.lastOfKey.get(delivery.key)
-      open.lastOfKey.set(delivery.key, delivery)
-      if (last !== undefined) {
+    delivery.key = this.#order === 'key' || this.looksAhead ? key : undefined
+    const chain = this.#order === 'partition' ? '' : delivery.key
+    if (chain !== undefined && (this.#order !== 'none' || this.#coalesces !== undefined)) {
+      const last = open.lastOfKey.get(chain)
+      if (last !== undefined && this.#coalesces !== undefined && this.#maybeSupersede(last, delivery)) return
+      open.lastOfKey.set(chain, delivery)
+      if (last !== undefined && this.#order !== 'none') {
         last.follower = delivery
         return
       }
     }
     if (delivery.tries > 0 || open.isHalted) this.#queue(delivery)
     else this.#queues.pushFresh(delivery)
+  }
+
+  #maybeSupersede(older: Delivery<Item>, newer: Delivery<Item>): boolean {
+    if (!(older.isUntouched && newer.isUntouched && this.#coalesces!(older.item!) && this.#coalesces!(newer.item!)))
+      return false
+    this.#handled++
+    this.#loaded--
+    this.#loadedBytes -= older.bytes
+    older.of.supersede(older, newer)
+    return true
+  }
+
+  /** Whether a record is ready, and waits for nothing but a commit. */
+  get wantsToStart(): boolean {
+    if (this.#isPaused || this.running >= this.#parallel || this.#isHeldByRate()) return false
+    return this.#ready > 0 && !this.#guard?.awaitsCalls(this.running)
+  }
+
+  /** Whether no call can start before a commit has ended. */
+  get awaitsCommit(): boolean {
+    return this.#isHeldByCommit() || this.#guard?.awaitsCommit === true
   }
 
   /** Returns the next record for the handler, if any. Report its outcome with `handled`, `failed` or `buried`. */
@@ -249,9 +289,46 @@ export class RetryScheduler<Item> {
     const delivery = guard ? guard.take(this.#queues, this.running, this.#started + 1) : this.#queues.take()
     if (delivery === undefined) return undefined
     if (!delivery.isInterrupted) this.#rate?.started(this.#nowMs)
+    this.#keys?.started(delivery, !delivery.isInterrupted)
     delivery.number = ++this.#started
     delivery.of.running++
     return delivery
+  }
+
+  /** The partitions of this consumer. */
+  get partitions(): Iterable<OpenRecords<Item>> {
+    return this.#partitions.values()
+  }
+
+  /** Makes a retry due. Returns false unless the record waits for one that is not due yet. */
+  retryNow(delivery: Delivery<Item>): boolean {
+    if (delivery.dueMs <= this.#nowMs || !this.#takeRetry(delivery)) return false
+    delivery.dueMs = Math.floor(this.#nowMs)
+    delivery.of.changes++
+    this.#queue(delivery)
+    return true
+  }
+
+  /** Starts an attempt that calls no handler, regardless of all limits. Returns false unless the record waits for a retry. */
+  startToBury(delivery: Delivery<Item>): boolean {
+    if (!this.#takeRetry(delivery)) return false
+    this.#keys?.started(delivery, false)
+    delivery.number = ++this.#started
+    delivery.of.running++
+    return true
+  }
+
+  #takeRetry(delivery: Delivery<Item>): boolean {
+    const { of, tries } = delivery
+    // The last commit of a halted partition without calls may already have begun.
+    if (tries === 0 || (of.isHalted && of.running === 0)) return false
+    // The guard's record may be this one, or need the same place of its key.
+    this.#requeueNext()
+    const taken: Delivery<Item>[] = []
+    this.#queues.remove((queued) => queued === delivery, taken)
+    const parkedAt = of.drain?.parked.indexOf(delivery) ?? -1
+    if (parkedAt >= 0) of.drain!.parked.splice(parkedAt, 1)
+    return taken.length > 0 || parkedAt >= 0
   }
 
   /** The record suspected of crashing the process, if it is running or waiting for `admitSuspect`. See `CrashGuard.suspect`. */
@@ -291,10 +368,12 @@ export class RetryScheduler<Item> {
   }
 
   /** Returns false if the partition was lost, in which case the outcome is ignored. */
-  #end({ of, number }: Delivery<Item>): boolean {
+  #end(delivery: Delivery<Item>): boolean {
+    const { of, number } = delivery
     assert(of.running > 0, 'ended <= started')
     of.running--
     this.#ended++
+    this.#keys?.ended(delivery)
     if (of.isGone) return false
     if (of.drain?.ended(number)) this.#park(of)
     return true
@@ -305,9 +384,10 @@ export class RetryScheduler<Item> {
     this.#loaded--
     this.#loadedBytes -= delivery.bytes
     delivery.follower = undefined
-    if (key === undefined) return
-    if (follower === undefined) of.lastOfKey.delete(key)
-    else this.#queue(follower)
+    if (follower !== undefined) this.#queue(follower)
+    else if (this.#order === 'partition') of.lastOfKey.delete('')
+    else if (key !== undefined && (this.#order === 'key' || of.lastOfKey.get(key) === delivery))
+      of.lastOfKey.delete(key)
   }
 
   /** Advances the clock. Retries may become due, and draining partitions may resume. */

@@ -23,7 +23,7 @@ class Owners {
 
   restart(): void {
     const rules = { parallel: 4, order: 'none', checkpoint: 'each', countsCrashes: true } as const
-    this.deliveries = new RetryScheduler({ ...rules, ...this.#rules })
+    this.deliveries = new RetryScheduler<number>({ ...rules, ...this.#rules })
     this.assign()
   }
 

@@ -8,7 +8,7 @@ import { hasEnoughSeeds, runSeeds } from '../simulation/run-seeds.js'
 import { refusal } from '../support/partition.js'
 import { DeliveryStory } from './delivery-story.js'
 
-const SEEDS = 300
+const SEEDS = 600
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 3 }
 
 /** Creates a scheduler with `count` keyless records in partition 0. */
@@ -26,8 +26,33 @@ describe('the retry scheduler', () => {
     )
     expect(failed).toEqual([])
     const kinds = ['crash', 'partition moved', 'partition lost', 'partition full', 'commit late', 'dead letter']
-    kinds.push('revocation cancelled', 'drain resumed', 'timeout', 'stop', 'ran alone', 'crash reported')
+    kinds.push(
+      'revocation cancelled',
+      'drain resumed',
+      'timeout',
+      'stop',
+      'ran alone',
+      'crash reported',
+      'coalesced',
+      'key paced',
+      'retried now',
+      'given up',
+    )
     if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
+  })
+
+  it("gives a record up while the crash guard holds its key's next one", () => {
+    const deliveries = deliveriesOf(0, { parallel: 2, parallelPerKey: 1, checkpoint: 'each', countsCrashes: true })
+    deliveries.assign(1, 1, { offset: 0, marks: { end: 1, open: [0, 1], retries: [0, 1, 5000], failed: 1, dead: 0 } })
+    const open = deliveries.of(1)
+    for (const offset of [0, 1]) deliveries.offer(open, offset, 'key', offset, 1)
+    expect(deliveries.start()).toBeUndefined()
+    deliveries.end(deliveries.maybeBegin()!)
+    const [retrying] = open.loadedRecords()
+    expect(deliveries.startToBury(retrying)).toBe(true)
+    expect(deliveries.start()).toBeUndefined()
+    deliveries.buried(retrying)
+    expect(deliveries.start()?.offset).toBe(1)
   })
 
   it.each([

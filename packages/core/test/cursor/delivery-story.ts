@@ -14,7 +14,7 @@ import { below, type Random, randomOf } from '../support/random.js'
 // The members of one group run `RetryScheduler` over a topic, checked against a model that tracks the state of each record.
 // Members join, crash, and are declared dead while still running. Commits fail, succeed unacknowledged, or arrive late. Records are trimmed
 // and compacted, calls outlast a drain's halt, and a new coordinator forgets pending revocations. Some records crash every member that runs
-// them. Calls time out, and members have rate limits and stop with calls running.
+// them. Calls time out, and members have rate limits, limit or coalesce each key, and stop with calls running.
 // Cursors go through the real encoding and table, and grants through the real assignment.
 
 interface StoredRecord {
@@ -38,6 +38,9 @@ interface Tenure {
   /** Records that were offered but not yet handled. */
   open: StoredRecord[]
   running: Set<number>
+  /** The record that each key's next one may supersede. */
+  lastOfKey: Map<string, StoredRecord>
+  started: Set<number>
   /** The crash suspicions that came with the granted cursor, for records that this member has not started yet. */
   inherited: Map<number, number>
   /** Set once the partition is being reassigned. */
@@ -63,6 +66,7 @@ interface Member {
   deadlines: CallDeadlines<Call>
   /** The start times of this member's calls. */
   startsMs: number[]
+  keyStartsMs: Map<string, number[]>
   deliveries: RetryScheduler<StoredRecord>
   tenures: Map<number, Tenure>
   calls: Call[]
@@ -82,6 +86,8 @@ interface Written {
 
 const KEY = { group: 'g', topic: 't', createdMs: 1 }
 
+const coalesces = (record: unknown): boolean => (record as StoredRecord).bytes > 3
+
 export class DeliveryStory {
   readonly #random: Random
   readonly #counts: TortureCounts
@@ -95,6 +101,7 @@ export class DeliveryStory {
   readonly #countsCrashes: boolean
   /** Whether timeouts, rate limits and stops are enabled. They shorten calls, so most stories disable them to exercise long drains. */
   readonly #hasLimits: boolean
+  readonly #hasKeyRules: boolean
   #members: Member[] = []
   #joined = 0
   #nowMs = 1_800_000_000_000
@@ -109,6 +116,7 @@ export class DeliveryStory {
     this.#assignment = new GroupAssignment(this.#partitions.map(() => 0))
     this.#countsCrashes = this.#below(3) === 0
     this.#hasLimits = this.#below(3) === 0
+    this.#hasKeyRules = this.#below(2) === 0
   }
 
   run(): void {
@@ -130,6 +138,7 @@ export class DeliveryStory {
     else if (chance < 10) member.deliveries.isPaused = this.#below(3) === 0
     else if (chance < 11) this.#failOver()
     else if (chance < 12 && this.#hasLimits) this.#stop(member)
+    else if (chance < 13 && this.#hasKeyRules) this.#repair(member)
     else if (chance < 18) this.#append()
     else if (chance < 20) this.#nowMs += this.#below(2 * DRAIN_HALT_MS)
     else if (chance < 24) this.#nowMs += this.#below(8)
@@ -176,11 +185,17 @@ export class DeliveryStory {
       openMax: 2 + this.#below(20),
       openBytesMax: 20 + this.#below(200),
     }
+    if (this.#hasKeyRules) {
+      rules.order = this.#pick([rules.order, 'none'])!
+      if (rules.order === 'none') rules.parallelPerKey = this.#pick([undefined, 1, 2])
+      if (rules.order !== 'partition') rules.coalesces = this.#pick([undefined, coalesces])
+      rules.ratePerSecondPerKey = this.#pick([undefined, 0.8, 300])
+    }
     const number = this.#joined++
     const deliveries = new RetryScheduler<StoredRecord>(rules)
     const counts = { begun: 0, ended: 0, durable: 0 }
     const timeoutMs = this.#hasLimits ? this.#pick([5, 3 * DRAIN_HALT_MS])! : Number.POSITIVE_INFINITY
-    const timing = { timeoutMs, deadlines: new CallDeadlines<Call>(timeoutMs), startsMs: [] }
+    const timing = { timeoutMs, deadlines: new CallDeadlines<Call>(timeoutMs), startsMs: [], keyStartsMs: new Map() }
     const work = { deliveries, tenures: new Map(), calls: [], commit: undefined }
     this.#members.push({ number, rules, ...work, ...timing, ...counts })
     this.#assignment.join(number)
@@ -307,6 +322,8 @@ export class DeliveryStory {
       next: offset,
       open: [],
       running: new Set(),
+      lastOfKey: new Map(),
+      started: new Set(),
     })
   }
 
@@ -323,13 +340,58 @@ export class DeliveryStory {
       const record = records.find(({ offset }) => offset >= from)
       tenure.next = record === undefined ? from : record.offset + 1
       if (record === undefined) break
+      const suspects = [...open.suspects()].map(({ offset }) => offset)
       deliveries.offer(open, record.offset, record.key, record, record.bytes)
-      if (tenure.fates.get(record.offset) !== 'handled') tenure.open.push(record)
+      if (tenure.fates.get(record.offset) === 'handled') continue
+      tenure.open.push(record)
+      if (rules.coalesces !== undefined) this.#coalesce(tenure, record, suspects)
     }
     assert(open.count <= Math.max(rules.openMax, countBefore), 'no more records are open than the bound')
     assert(open.bytes < rules.openBytesMax + 20, 'no more bytes are open than the bound and one record')
     assert.equal(open.loaded, tenure.open.length)
     if (open.count >= rules.openMax) this.#count('partition full')
+  }
+
+  /** Ends a record's backoff, or makes it a dead letter. */
+  #repair(member: Member): void {
+    const { deliveries } = member
+    this.#wake(member)
+    const tenure = this.#pick([...member.tenures.values()])
+    const delivery =
+      tenure && this.#pick([...deliveries.of(tenure.partition).loadedRecords()].filter(({ tries }) => tries > 0))
+    if (tenure === undefined || delivery === undefined) return
+    const { offset, tries, dueMs } = delivery
+    const isRetry = this.#below(2) === 0
+    if (!(isRetry ? deliveries.retryNow(delivery) : deliveries.startToBury(delivery))) return
+    assert(!tenure.running.has(offset) && (!isRetry || dueMs > this.#nowMs), 'only a waiting retry is repaired')
+    this.#count(isRetry ? 'retried now' : 'given up')
+    if (isRetry) return void tenure.fates.set(offset, { tries, dueMs: this.#nowMs })
+    member.begun++
+    member.ended++
+    tenure.fates.set(offset, 'handled')
+    tenure.open = tenure.open.filter((record) => record.offset !== offset)
+    deliveries.buried(delivery)
+  }
+
+  #coalesce(tenure: Tenure, newer: StoredRecord, suspects: number[]): void {
+    if (newer.key === undefined) return
+    const older = tenure.lastOfKey.get(newer.key)
+    tenure.lastOfKey.set(newer.key, newer)
+    const isUntouched = ({ offset }: StoredRecord) =>
+      !tenure.started.has(offset) && !tenure.fates.has(offset) && !suspects.includes(offset)
+    if (older === undefined || ![older, newer].every((record) => coalesces(record) && isUntouched(record))) return
+    tenure.fates.set(older.offset, 'handled')
+    tenure.open = tenure.open.filter((record) => record !== older)
+    this.#count('coalesced')
+  }
+
+  /** Whether the key's limits forbid another call. With `mayWait`, also whether they allow it to wait. */
+  #isKeyHeld({ rules, calls, keyStartsMs, deliveries }: Member, { key }: StoredRecord, mayWait: boolean): boolean {
+    if (key === undefined) return false
+    const running = calls.filter(({ delivery }) => delivery.item!.key === key).length
+    if (running >= (rules.parallelPerKey ?? Number.POSITIVE_INFINITY)) return true
+    const nextMs = (keyStartsMs.get(key)?.at(-1) ?? 0) + 1000 / (rules.ratePerSecondPerKey ?? Number.POSITIVE_INFINITY)
+    return mayWait && this.#nowMs < nextMs + 1e-3 && deliveries.wakeMs <= nextMs + 1e-3
   }
 
   #start(member: Member): void {
@@ -340,12 +402,22 @@ export class DeliveryStory {
     const mayBegin = !deliveries.isPaused && calls.length < parallel && member.begun - member.durable < repeatsMax
     if (deliveries.suspect !== undefined) deliveries.admitSuspect(deliveries.suspect)
     const allowed = [...tenures.values()].flatMap((tenure) =>
-      tenure.open.filter((record) => mayBegin && this.#mayRun(rules, tenure, record)),
+      tenure.open.filter(
+        (record) => mayBegin && this.#mayRun(rules, tenure, record) && !this.#isKeyHeld(member, record, false),
+      ),
     )
+    const { wantsToStart, awaitsCommit } = deliveries
     const delivery = deliveries.start()
     if (delivery === undefined) {
-      return assert(allowed.length === 0 || this.#mayHold(member), 'no record is held up without a reason')
+      const isPaced = allowed.every((record) => this.#isKeyHeld(member, record, true))
+      this.#count('key paced', isPaced && allowed.length > 0)
+      assert(
+        !deliveries.wantsToStart || deliveries.awaitsCommit || deliveries.suspect !== undefined,
+        'no slot is wanted in vain',
+      )
+      return assert(isPaced || this.#mayHold(member), 'no record is held up without a reason')
     }
+    assert(wantsToStart && !awaitsCommit, 'a call starts only if a slot was wanted')
     const tenure = tenures.get(delivery.of.partition)!
     this.#trace?.(`member ${member.number} begins ${tenure.partition}/${delivery.offset}`)
     assert(allowed.includes(delivery.item!), 'a record starts only when it is next in order and due')
@@ -359,11 +431,15 @@ export class DeliveryStory {
       )
       this.#count(delivery.item!.isPoison ? 'crash reported' : 'kills reported')
     } else {
-      this.#checkRate(member)
+      const { key } = delivery.item!
+      this.#checkRate(rules.ratePerSecond, member.startsMs)
+      if (key !== undefined && !member.keyStartsMs.has(key)) member.keyStartsMs.set(key, [])
+      if (key !== undefined) this.#checkRate(rules.ratePerSecondPerKey, member.keyStartsMs.get(key)!)
       this.#checkMarks(member, delivery)
     }
     const call = { delivery, tenure, startMs: this.#nowMs }
     tenure.running.add(delivery.offset)
+    tenure.started.add(delivery.offset)
     calls.push(call)
     member.deadlines.start(call, this.#nowMs)
     member.begun++
@@ -377,7 +453,7 @@ export class DeliveryStory {
     return this.#countsCrashes && (calls.length > 0 || deliveries.isCommitDue || deliveries.suspect !== undefined)
   }
 
-  #checkRate({ rules: { ratePerSecond }, startsMs }: Member): void {
+  #checkRate(ratePerSecond: number | undefined, startsMs: number[]): void {
     if (ratePerSecond === undefined) return
     for (const [index, startMs] of startsMs.entries()) {
       const allowed = ((this.#nowMs - startMs + RATE_SLACK_MS) * ratePerSecond) / 1000

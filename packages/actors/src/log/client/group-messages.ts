@@ -1,4 +1,15 @@
-import type { GroupChange, GroupCursors, Holding, KafkaGroupCalls, MemberIdentity, Share } from '@walrus-log/core'
+import type {
+  AskedQuestion,
+  GroupAnswer,
+  GroupChange,
+  GroupCursors,
+  GroupQuestion,
+  Holding,
+  KafkaGroupCalls,
+  MemberAnswer,
+  MemberIdentity,
+  Share,
+} from '@walrus-log/core'
 import type { CursorEvent } from '../shared/events.js'
 import type { ConsumeFrom } from '../shared/options.js'
 import type { GroupDeliveries } from '../shared/stats.js'
@@ -11,6 +22,7 @@ import type { TopicPlace } from './place.js'
  *
  *   joinGroup             resolves once the member has been assigned the partitions that were free
  *   notice                sent when another caller changes the member's assignment; the member then calls `groupShare`
+ *                         or with a question, to which it replies with `answerQuestion`
  *   groupShare            returns the current assignment; a new partition is read from `offset`, which is durable
  *   isAssigned            whether the assignment is complete for now; no notice is sent when this changes
  *   releasePartitions     called after the records handled in those partitions are committed
@@ -82,14 +94,17 @@ export interface GroupCalls {
   releasePartitions(membership: Membership, releases: Holding[]): Promise<void>
   leaveGroup(membership: Membership): Promise<void>
   cursorMoved(event: CursorEvent): Promise<void>
+  answerQuestion(answer: MemberAnswer): Promise<void>
 }
 
-/** Calls for group administration. Both reject with `UNKNOWN_TOPIC` once the topic is deleted. */
+/** Calls for group administration. They reject with `UNKNOWN_TOPIC` once the topic is deleted. */
 export interface GroupAdminCalls {
   /** The groups that have a cursor in an open topic. Afterwards, the known partition ends are at least as recent as these cursors. */
   groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]>
   /** See `ConsumerGroup.change`. */
   changeGroup(change: GroupChange): Promise<void>
+  /** See `MemberQuestions.ask`. */
+  askMembers(question: GroupQuestion): Promise<GroupAnswer>
 }
 
 /** Calls from a Kafka listener's thread to the host. `open` comes first and `close` last. If the thread ends, that counts as `close`. */
@@ -105,8 +120,8 @@ export interface KafkaGroupRequest extends Pick<JoinRequest, 'client' | 'life'> 
   args: unknown[]
 }
 
-/** Sent by the host: the id of a member that must fetch its assignment again. */
-export type Notice = number
+/** Sent by the host: the id of a member that must fetch its assignment again, or a question for a member. */
+export type Notice = number | (AskedQuestion & { member: number })
 
 /** Identifies an open log and its host thread in a handle. */
 export interface HostPlace {

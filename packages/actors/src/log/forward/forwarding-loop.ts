@@ -167,6 +167,8 @@ export class ForwardingLoop {
     scheduledRecords: (query) => this.#options.destination.scheduledRecords(query),
     histories: (topic) => this.#options.destination.histories(topic),
     changeGroup: (change) => this.#options.destination.changeGroup(change),
+    askMembers: (request) => this.#options.destination.askMembers(request),
+    answerQuestion: (answer) => this.#options.destination.answerQuestion(answer),
     clusterState: () => this.#options.destination.clusterState?.(),
     backupTask: () => this.#options.destination.backupTask(),
     shortenCursors: (isLong) => this.#options.destination.shortenCursors(isLong),

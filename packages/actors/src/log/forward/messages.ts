@@ -37,6 +37,8 @@ export interface ForwardingCalls
     | 'leave'
     | 'groups'
     | 'changeGroup'
+    | 'askMembers'
+    | 'answerQuestion'
     | 'schedule'
     | 'transact'
     | 'scheduledCount'

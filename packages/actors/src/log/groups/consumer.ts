@@ -1,7 +1,7 @@
 // The public consumer: reads a topic as a member of a consumer group. `ConsumerCalls` orders its calls and closes it,
 // `ConsumerFetch` waits for records, and `ConsumerSession` holds its partitions and cursors.
 
-import { unlessAborted } from '@walrus-log/core'
+import { type MemberAnswer, type Question, unlessAborted } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
@@ -247,5 +247,10 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   notice(): void {
     this.#session.notice()
     this.#calls.onChange()
+  }
+
+  /** @internal */
+  answer(question: Question): Promise<MemberAnswer['answer']> | undefined {
+    return this.#calls.each.answer(question)
   }
 }

@@ -27,6 +27,8 @@ export interface DeadLetter {
   attempts: number
   /** The error of the last attempt, with its code and causes, limited to 2,000 characters. */
   error: string
+  /** That error's stack, limited to 4,000 characters. Omitted if it has none. */
+  stack?: string
 }
 
 const ERROR_LENGTH_MAX = 2000
@@ -150,7 +152,16 @@ export function letterHeaders(
 ): Record<string, unknown> {
   const { partition, offset, timestamp } = record
   const { topic, group, attempts } = why
-  const letter: DeadLetter = { topic, partition, offset, timestamp, group, attempts, error: errorText(error) }
+  const letter: DeadLetter = {
+    topic,
+    partition,
+    offset,
+    timestamp,
+    group,
+    attempts,
+    error: errorText(error),
+    ...stackOf(error),
+  }
   const { [REDRIVEN_HEADER]: _earlier, ...own } = record.headers ?? {}
   return { ...own, [DEAD_LETTER_HEADER]: letter }
 }
@@ -158,6 +169,19 @@ export function letterHeaders(
 /** A long message is cut to leave room for its code and causes, but not below this length. */
 const MESSAGE_LENGTH_MIN = 500
 const CAUSES_MAX = 8
+const STACK_LENGTH_MAX = 4000
+
+/** Cuts a long message first, so that the frames fit. */
+function stackOf(error: unknown): Pick<DeadLetter, 'stack'> {
+  try {
+    const { stack } = error as Error
+    const framesAt = Math.max(stack!.indexOf('\n    at '), 0)
+    const message = stack!.slice(0, Math.min(framesAt, MESSAGE_LENGTH_MIN))
+    return { stack: (message + stack!.slice(framesAt, framesAt + STACK_LENGTH_MAX - message.length)).toWellFormed() }
+  } catch {
+    return {}
+  }
+}
 
 /** Formats an error with its code and causes. An `AggregateError`, or an error of `fetch`, is meaningless without them. */
 export function errorText(error: unknown): string {

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { MessagePort } from 'node:worker_threads'
-import { MEMBER_NAME_MAX, type MemberIdentity } from '@walrus-log/core'
+import { MEMBER_NAME_MAX, type MemberAnswer, type MemberIdentity, type Question } from '@walrus-log/core'
 import { CLIENT_LIFE_AT, clientAt } from '../../runtime/memory/layout.js'
 import { offerPort } from '../../runtime/threads/offered-ports.js'
 import { queueMicrotask } from '../../runtime/timers.js'
@@ -16,6 +16,8 @@ export interface OpenConsumer {
   notice(): void
   /** Called when the log closes in this thread. Commits the handled records and leaves the group. */
   end(): Promise<void>
+  /** Returns undefined unless the consumer uses `each`. */
+  answer?(question: Question): Promise<MemberAnswer['answer']> | undefined
 }
 
 /** The identity that a member in this process reports to its group. */
@@ -75,15 +77,24 @@ export class GroupClient {
     this.#port?.close()
   }
 
+  async #answer({ member, id, question }: Exclude<Notice, number>): Promise<void> {
+    const answer = (await this.#members.get(member)?.answer?.(question)) ?? 'nothing'
+    await this.#client.control.answerQuestion({ member, id, answer })
+  }
+
   async #link(): Promise<void> {
     const { client } = this.#client
     // In a read-only log, a consumer's assignment never changes.
     if (this.#client.isReadOnly) return
     const local = GroupLinks.local(this.place)
-    const receive = (member: Notice): void => this.#members.get(member)?.notice()
+    const receive = (notice: Notice): void => {
+      if (typeof notice === 'number') this.#members.get(notice)?.notice()
+      // The coordinator reports a missing answer.
+      else this.#answer(notice).catch(() => {})
+    }
     // In the host's own thread, notices are deferred calls, so that no consumer is re-entered.
     if (local !== undefined)
-      return local.add({ client, life: this.life }, (member) => queueMicrotask(() => receive(member)))
+      return local.add({ client, life: this.life }, (notice) => queueMicrotask(() => receive(notice)))
     try {
       this.#port = await offerPort(this.place.thread, { to: this.place.log, thread: client, life: this.life })
     } catch (cause) {

@@ -1,7 +1,9 @@
 import {
   checkName,
+  type GroupQuestion,
   type History,
   inOrder,
+  type MemberAnswer,
   maxOf,
   type PartitionSize,
   type Remote,
@@ -339,6 +341,8 @@ export class ForwardingHost implements LogHost {
   groupCursors = (topic: string, createdMs: number) => this.groups.groupCursors(topic, createdMs)
   changeGroup = (change: GroupChange) => this.groups.changeGroup(change)
   clusterState = () => this.#calls.clusterState()
+  askMembers = (request: GroupQuestion) => this.groups.askMembers(request)
+  answerQuestion = (answer: MemberAnswer) => this.groups.answerQuestion(answer)
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
 
   async topicStats(slot: TopicSlot): Promise<TopicStats> {

@@ -6,11 +6,13 @@ import {
   changedTopicConfig,
   type DirectoryLock,
   type Durability,
+  type GroupQuestion,
   type History,
   isDeepEqual,
   isIncomplete,
   isInternalTopic,
   isWalrusError,
+  type MemberAnswer,
   NodeFileSystem,
   processWarning,
   requireNoNodeFolder,
@@ -505,6 +507,8 @@ export class Host implements LogHost, GroupHost {
   groupCursors = (topic: string, createdMs: number) => this.groups.groupCursors(topic, createdMs)
   changeGroup = (change: GroupChange) => this.groups.changeGroup(change)
   kafkaGroups = (request: KafkaGroupRequest) => this.groups.kafkaGroups(request)
+  askMembers = (request: GroupQuestion) => this.groups.askMembers(request)
+  answerQuestion = (answer: MemberAnswer) => this.groups.answerQuestion(answer)
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
 
   async topicStats(topic: TopicSlot): Promise<TopicStats> {

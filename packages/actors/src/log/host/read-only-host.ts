@@ -3,6 +3,7 @@ import path from 'node:path'
 import {
   acceptsPartitions,
   type CursorEntry,
+  type GroupAnswer,
   type History,
   historyOf,
   isDeepEqual,
@@ -376,6 +377,8 @@ export class ReadOnlyHost implements LogHost {
   leaveGroup = async (membership: Membership): Promise<void> => this.groups.leave(membership)
   releasePartitions = async (): Promise<void> => {}
   cursorMoved = async (): Promise<void> => {}
+  answerQuestion = async (): Promise<void> => {}
+  askMembers = async (): Promise<GroupAnswer> => ({ records: [], partitions: [], repair: 'nothing', silent: [] })
 
   trimCursors = (): Promise<never> => refuse('compacting the cursor log')
   cursorLog = (): Promise<never> => refuse('moving a cursor')

@@ -4,18 +4,31 @@
 // that offset, each with its first offset. It ends with `:~PURGED` if the tombstones below that higher offset had no older records left when
 // the reader began. All fields after `OFFSET` are in base 36.
 
-import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
+import {
+  BATCH_HEADER_BYTES,
+  commonEnd,
+  type Epoch,
+  type History,
+  Region,
+  shown,
+  stampBatch,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import { retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
-import type { Batch } from './batch.js'
+import { codecOf } from '../values/codec.js'
+import { Batch } from './batch.js'
 import type { Gap } from './gap.js'
-import { choosePartitions, type ReadAccess, type ReaderOptions, readTopic } from './reader.js'
+import { choosePartitions, highWatermarks, type ReadAccess, type ReaderOptions, readTopic } from './reader.js'
 
 /** A batch or a gap of a read with `positions`. */
 export type Positioned<Item> = Item & {
   /** The partition's position after this batch. Store it together with the batch's effects, and pass it in `positions` to continue. */
   readonly position: string
+  /** The latest position of each partition that has one, including `position`. Pass them as `positions` to continue. */
+  readonly positions: string[]
 }
 
 interface Position {
@@ -62,7 +75,8 @@ export function readFromPositions<Value>(
   access: ReadAccess,
   options: ReaderOptions,
 ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined> {
-  if (options.from !== 'start') throw refused('from cannot be combined with positions; leave one of them out')
+  if (options.from !== 'start' && options.from !== 'end')
+    throw refused("only from: 'start' or 'end' can be combined with positions; leave one of them out")
   const positions = new Map<number, Position>()
   for (const position of options.positions!.map(decodePosition)) {
     const { partition } = position
@@ -70,7 +84,26 @@ export function readFromPositions<Value>(
       throw refused(`partition ${partition} of ${topic.config.name} has two positions; keep only its latest one`)
     if ((options.partition ?? partition) === partition) positions.set(partition, position)
   }
-  return readChecked(client, topic, access, options, positions)
+  const startsAtEnd = options.from === 'end' && options.positions!.length === 0
+  const ends = startsAtEnd ? endsOf(client, topic, options) : undefined
+  return readChecked(client, topic, access, { ...options, from: 'start' }, positions, ends)
+}
+
+/** Returns a function for the ends of the partitions: at this call, or if another process writes them, at that one. */
+function endsOf(client: LogClient, topic: TopicPlace, { partition }: ReaderOptions): () => Promise<number[]> {
+  const { name } = topic.config
+  const known = (): number[] => highWatermarks(client, choosePartitions(topic, partition))
+  const ends = known()
+  return async () => {
+    if (client.isForwarded) return client.control.ends!(name, partition)
+    return client.hasOtherWriters ? client.control.refresh(name).then(known) : ends
+  }
+}
+
+function emptyBatch<Value>(topic: TopicPlace, partition: number, offset: number): Batch<Value> {
+  const region = Region.allocate(BATCH_HEADER_BYTES)
+  stampBatch(region, 0, { baseOffset: offset, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+  return new Batch(region, 0, BATCH_HEADER_BYTES, partition, codecOf(topic.config), offset)
 }
 
 /**
@@ -86,6 +119,7 @@ async function* readChecked<Value>(
   access: ReadAccess,
   options: ReaderOptions,
   positions: Map<number, Position>,
+  readEnds: (() => Promise<number[]>) | undefined,
 ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined> {
   const { name, createdMs } = topic.config
   const slot = { topic: name, slot: topic.partitions[0].slot }
@@ -96,6 +130,7 @@ async function* readChecked<Value>(
       retryThroughOutage(client, () => options.follow, attempt),
     )
   const load = (): Promise<History[]> => ask(() => client.control.histories(slot))
+  const ends = readEnds === undefined ? [] : await ask(readEnds)
   let histories = await load()
   /** Each partition's `Position.purged`, as of its last check. */
   const purged: number[] = []
@@ -114,6 +149,19 @@ async function* readChecked<Value>(
       purged: offset === 0 ? 0 : (purged[partition] ?? positions.get(partition)?.purged ?? 0),
     }
   }
+  /** The encoded `positions`, by partition. */
+  const encoded = new Map<number, string>()
+  const advance = (position: Position): void => {
+    positions.set(position.partition, position)
+    encoded.set(position.partition, encodePosition(position))
+  }
+  const positioned = (batch: Batch<Value> | Gap): Positioned<Batch<Value> | Gap> =>
+    Object.assign(batch, { position: encoded.get(batch.partition)!, positions: [...encoded.values()] })
+  for (const position of positions.values()) advance(position)
+  const first = options.partition ?? 0
+  for (const [index, end] of ends.entries()) advance(positionAt(first + index, end))
+  // The caller needs these positions even if no record arrives, or its next read would start at a later end.
+  for (const [index, end] of ends.entries()) yield positioned(emptyBatch(topic, first + index, end))
   const unchecked = new Set<number>()
   const requireTombstones = async (partition: number): Promise<void> => {
     const below = await ask(() => client.control.purged(slot, partition))
@@ -152,9 +200,8 @@ async function* readChecked<Value>(
         const from = positions.get(partition)?.offset ?? 0
         const isThinned = topic.config.cleanup === 'compact' && from > 0 && end - batch.count !== from
         if (isThinned && unchecked.delete(partition)) await requireTombstones(partition)
-        const position = positionAt(partition, end)
-        positions.set(partition, position)
-        yield Object.assign(batch, { position: encodePosition(position) })
+        advance(positionAt(partition, end))
+        yield positioned(batch)
       }
     } catch (error) {
       // A rescue may have shortened the partition after its history was read.

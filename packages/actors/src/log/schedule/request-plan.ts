@@ -6,6 +6,7 @@ import type { DueClock } from '../../runtime/due-alarm.js'
 import {
   NO_ID,
   noSuchPartition,
+  PAUSED_MS,
   parseScheduleId,
   type Repeat,
   type ScheduledRecord,
@@ -75,6 +76,12 @@ const PLACEHOLDER = { id: null, partition: null, key: null, headers: null, value
 const isSameSchedule = (one: Repeat, other: Repeat): boolean =>
   one.cron === other.cron && one.timeZone === other.timeZone && one.everyMs === other.everyMs && one.atMs === other.atMs
 
+function readableItem({ item, id }: PendingHolder): StoredItem {
+  if (item !== undefined) return item
+  const message = "the scheduled record cannot be read; run 'walrus verify', or replace it"
+  throw new WalrusError('SEGMENT_CORRUPT', message, { offset: id })
+}
+
 /** The plan for one request. If the request names records, no item of its topic may be appended or removed until the plan is stored. */
 export class RequestPlan {
   readonly #store: ScheduleStore
@@ -102,25 +109,26 @@ export class RequestPlan {
 
   /** Whether the plan depends on the pending items. */
   get namesRecords(): boolean {
-    const { cancels, items, run } = this.#request
-    return cancels.length > 0 || run !== undefined || items.some(({ name }) => name !== undefined)
+    const { cancels, items, run, pause } = this.#request
+    return cancels.length > 0 || (run ?? pause) !== undefined || items.some(({ name }) => name !== undefined)
   }
 
   /** The pending items that the request may name. */
   namedIds(): Set<number | undefined> {
-    const { cancels, cancelNames, items, run } = this.#request
+    const { cancels, cancelNames, items, run, pause } = this.#request
     const pending = this.#pending!
-    const names = [...(cancelNames ?? []), ...items.map(({ name }) => name), run]
+    const names = [...(cancelNames ?? []), ...items.map(({ name }) => name), run, pause?.id]
     const found = names.map((name) => (name === undefined ? name : findItem(pending, this.#store.history, name)))
     return new Set([...cancels, ...found])
   }
 
   /** Resolves to the request's effects, and to the items to store before its entry. */
   async make(): Promise<[RequestEffects, Uint8Array[]]> {
-    const { items, run, createdMs } = this.#request
+    const { items, run, pause, createdMs } = this.#request
     const cancels: number[] = []
     for (let at = 0; at < this.#request.cancels.length; at++) cancels.push(await this.#cancel(at))
     if (run !== undefined) await this.#run(run)
+    if (pause !== undefined) await this.#setPaused(pause.id, pause.isPaused)
     for (const item of items) {
       if (item.name === undefined) this.#add(item)
       else await this.#addNamed(item, item.name)
@@ -154,11 +162,8 @@ export class RequestPlan {
   async #run(name: string): Promise<void> {
     const old = await this.#holderOf(name)
     if (old === undefined) return
-    const { item, id } = old
-    if (item === undefined) {
-      const message = "the scheduled record cannot be read; run 'walrus verify', or replace it"
-      throw new WalrusError('SEGMENT_CORRUPT', message, { offset: id })
-    }
+    const { id } = old
+    const item = readableItem(old)
     checkHeaders(item)
     const dueMs = Math.floor(this.#clock.dateMs())
     const manual = (job: string): ScheduledRecord => recordOf(item, { job, dueMs, latestMs: dueMs, isManual: true })
@@ -169,6 +174,23 @@ export class RequestPlan {
       this.#add({ ...manual(own), name: own, dueMs }, hashOfName(own))
     }
     this.#jobs.outcomes.push([0, 'created', dueMs])
+  }
+
+  /** Replaces a recurring item with a copy that has another due time. A generated id becomes the copy's name. */
+  async #setPaused(name: string, isPaused: boolean): Promise<void> {
+    const old = await this.#holderOf(name)
+    if (old?.lastMs === undefined) return void this.#jobs.outcomes.push([0, 'kept', 0])
+    let { dueMs } = old
+    if (isPaused !== (dueMs === PAUSED_MS)) {
+      const item = readableItem(old)
+      const own = idOf(this.#store.history, old.id, item)
+      dueMs = isPaused
+        ? PAUSED_MS
+        : nextOccurrence(item.repeat!, Math.max(Math.floor(this.#clock.dateMs()), old.lastMs))
+      this.#replace(old)
+      this.#added.push({ item: { ...item, id: null, name: own }, hash: hashOfName(own), dueMs, lastMs: old.lastMs })
+    }
+    this.#jobs.outcomes.push([0, 'replaced', dueMs])
   }
 
   async #addNamed(item: ScheduleItem, name: string): Promise<void> {
@@ -215,7 +237,8 @@ export class RequestPlan {
     else if (startMs <= lastMs) startMs = nextOccurrence({ ...repeat, startMs }, floorMs)
     added.item.repeat = { ...repeat, startMs }
     const isOverdue = old?.lastMs !== undefined && old.dueMs <= nowMs
-    added.dueMs = isOverdue ? Math.min(old.dueMs, startMs) : startMs
+    if (old?.dueMs === PAUSED_MS) added.dueMs = PAUSED_MS
+    else added.dueMs = isOverdue ? Math.min(old.dueMs, startMs) : startMs
   }
 
   #replace({ id, item }: PendingHolder): void {

@@ -46,6 +46,8 @@ export interface Scheduled {
   id: string
   /** When the record is due, in milliseconds since 1970. */
   dueMs: number
+  /** Set while a recurring record is paused. `dueMs` is then in the far future. */
+  isPaused?: true
 }
 
 /** The result of `topic.schedule`. */

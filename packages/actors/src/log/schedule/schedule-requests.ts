@@ -1,4 +1,4 @@
-// The caller's half of `topic.schedule`, `topic.unschedule`, `topic.runScheduled` and `topic.scheduled`, in any thread.
+// The caller's half of `topic.schedule`, and of the calls that change and list scheduled records, in any thread.
 
 import {
   invalidOption,
@@ -24,6 +24,7 @@ import {
   JOB_HEADER,
   LATEST_DUE_HEADER,
   MANUAL_HEADER,
+  PAUSED_MS,
   parseScheduleId,
   type Repeat,
   recordPartBytes,
@@ -67,6 +68,7 @@ export async function listScheduled<Value>(
   const records = items.map(({ value: bytes, headers, repeat, ...item }) => ({
     ...item,
     ...(repeat && shownRepeat(repeat)),
+    ...pausedAt(item.dueMs),
     headers: headers && (decode('msgpack', headers) as Record<string, unknown>),
     bytes,
     get value(): Value | null {
@@ -75,6 +77,8 @@ export async function listScheduled<Value>(
   }))
   return { count: recurring ? (reply.recurring ?? 0) : reply.count, records }
 }
+
+const pausedAt = (dueMs: number | undefined): { isPaused?: true } => (dueMs === PAUSED_MS ? { isPaused: true } : {})
 
 const shownRepeat = ({
   cron,
@@ -91,7 +95,7 @@ function decode(codec: TopicConfig['codec'], bytes: Uint8Array): unknown {
 }
 
 /** Calls that share one request. */
-interface Gathered extends Pick<ScheduleRequest, 'items' | 'run'> {
+interface Gathered extends Pick<ScheduleRequest, 'items' | 'run' | 'pause'> {
   cancelNames: string[]
   bytes: number
   /** The number of recurring items. */
@@ -168,6 +172,7 @@ export class ScheduleRequests implements OpenProducer {
       id: id ?? scheduleId(firstId + index, epoch),
       dueMs: outcome?.[2] ?? dueMs,
       status: outcome?.[1] ?? 'created',
+      ...pausedAt(outcome?.[2]),
     }
   }
 
@@ -189,6 +194,18 @@ export class ScheduleRequests implements OpenProducer {
     gathered.run = id
     this.#gathering = undefined
     return (await unlessAborted(signal, gathered.reply)).outcomes.size > 0
+  }
+
+  async setPaused(id: string, isPaused: boolean, options: CallOptions | undefined): Promise<boolean> {
+    this.#client.requireWritable(`${isPaused ? 'pausing' : 'resuming'} a scheduled record`)
+    checkId(id)
+    const signal = signalOf(options)
+    const gathered = this.#begin()
+    gathered.pause = { id, isPaused }
+    this.#gathering = undefined
+    const outcome = (await unlessAborted(signal, gathered.reply)).outcomes.get(0)
+    if (outcome !== undefined) return outcome[1] === 'replaced'
+    throw new WalrusError('UNKNOWN_MESSAGE', 'a node is too old to pause or resume a record; upgrade all nodes')
   }
 
   /** Returns a request that has room for one more call. */
@@ -231,12 +248,12 @@ export class ScheduleRequests implements OpenProducer {
     if (this.#gathering === gathered) this.#gathering = undefined
     this.#client.requireOpen()
     const { name: topic, createdMs } = this.#config
-    const { items, cancelNames, run } = gathered
+    const { items, cancelNames, run, pause } = gathered
     // Nodes of earlier releases read only the parsed ids.
     const parsed = cancelNames.map(parseScheduleId)
     const cancels = { cancels: parsed.map(([id]) => id), cancelEpochs: parsed.map(([, epoch]) => epoch), cancelNames }
     const request = { topic, createdMs, client: this.#id, request: this.#requests++, items, ...cancels }
-    const reply = await this.#client.control.schedule!(run === undefined ? request : { ...request, run })
+    const reply = await this.#client.control.schedule!({ ...request, ...(run && { run }), ...(pause && { pause }) })
     return { ...reply, outcomes: new Map(reply.outcomes?.map((outcome) => [outcome[0], outcome])) }
   }
 

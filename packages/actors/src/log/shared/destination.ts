@@ -1,9 +1,13 @@
 import type {
+  AskedQuestion,
   CursorKey,
+  GroupAnswer,
   GroupChange,
   GroupCursors,
+  GroupQuestion,
   History,
   Holding,
+  MemberAnswer,
   MemberIdentity,
   PartitionSize,
   Region,
@@ -121,6 +125,8 @@ export interface DistantMember extends Omit<CursorKey, 'partition'> {
   partitions?: number | undefined
   /** Omitted by older clients. */
   identity?: MemberIdentity | undefined
+  /** The ids of the last `Attendance.questions`. Omitted by older clients, which answer none. */
+  asked?: readonly number[] | undefined
 }
 
 /**
@@ -135,6 +141,8 @@ export interface Attendance {
   isAssigned?: boolean | undefined
   /** The group's cursors that were moved because they were out of range. */
   moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason'>[]
+  /** The questions that the member has yet to answer. Omitted if there are none. */
+  questions?: AskedQuestion[] | undefined
 }
 
 /**
@@ -213,6 +221,10 @@ export interface Destination {
   groups(topic: string | null): Promise<GroupCursors[]>
   /** Resets, deletes, pauses or resumes a group: see `ConsumerGroup.change`. */
   changeGroup(change: GroupChange): Promise<void>
+  /** See `MemberQuestions.ask`. */
+  askMembers(request: GroupQuestion): Promise<GroupAnswer>
+  /** Passes on a member's answer. */
+  answerQuestion(answer: MemberAnswer): Promise<void>
   /** Resolves when the request is durable. */
   schedule(request: ScheduleRequest): Promise<ScheduleReply>
   /** The number of pending scheduled records for the topic, or null if the log never had any. */

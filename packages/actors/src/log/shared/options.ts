@@ -317,8 +317,8 @@ export type ReadOptions = {
    */
   to?: ConsumeTo | undefined
   /**
-   * Continues from these values of `batch.position`, at most one for each partition. Other partitions are read from their start. Cannot
-   * be combined with `from`.
+   * Continues from these values of `batch.position`, at most one for each partition. Other partitions are read from their start. If the
+   * array is empty, `from: 'end'` starts at the end instead, and first yields an empty batch with each partition's position.
    */
   positions?: readonly string[] | undefined
   /** Keeps waiting for new records. Default: false. */

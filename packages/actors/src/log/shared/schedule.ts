@@ -91,11 +91,27 @@ export interface ScheduleRequest extends ScheduleTarget {
   cancelNames?: string[] | undefined
   /** The id of a record to append now. Such a request has no items, and its reply has an outcome if the record was pending. */
   run?: string | undefined
+  /**
+   * A recurring record to pause or resume. Such a request has no items. Its reply has one outcome, whose status is `'kept'` if there is no
+   * such record. Earlier releases ignore this field, and give no outcome.
+   */
+  pause?: SchedulePause | undefined
 }
 
+/** See `ScheduleRequest.pause`. */
+export interface SchedulePause {
+  /** The record's id, as the application has passed it. */
+  id: string
+  /** False resumes it. */
+  isPaused: boolean
+}
+
+/** The due time of a paused record: just before the last possible date, which means that a schedule has no further occurrence. */
+export const PAUSED_MS = 8.64e15 - 1
+
 /** Whether the request needs a scheduler that knows ids and recurring records. */
-export const hasJobs = ({ items, run }: ScheduleRequest): boolean =>
-  run !== undefined || items.some(({ name, repeat }) => name !== undefined || repeat !== undefined)
+export const hasJobs = ({ items, run, pause }: ScheduleRequest): boolean =>
+  (run ?? pause) !== undefined || items.some(({ name, repeat }) => name !== undefined || repeat !== undefined)
 
 /** What to do after a request whose outcome is unknown. */
 export const SCHEDULE_REMEDY =

@@ -61,6 +61,11 @@ export class TransformOutput {
     this.#open = new PendingRecords(options.client)
   }
 
+  /** Whether the coordinator has refused a cursor of this grant, so that its later records are dropped. */
+  isRefused(source: Source): boolean {
+    return this.#refused.has(source)
+  }
+
   /** An empty list, to be passed to `maybeAdd`. */
   newRecords(): PendingRecords {
     return this.#spare.pop() ?? new PendingRecords(this.#options.client)

@@ -100,9 +100,11 @@ export const RIGHTS_TABLE: Table = {
   scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },
   FETCH: { needs: 'consume', topic },
   GET: { needs: 'consume', topic, group: () => GET_GROUP },
-  // The coordinator also refuses these two calls if the member belongs to another token.
+  // The coordinator also refuses these three calls if the member belongs to another token.
   attend: { needs: 'consume', topic: ([member]) => member.topic, group: ([member]) => member.group, takesCaller: true },
   leave: { needs: 'any', takesCaller: true },
+  answerQuestion: { needs: 'any', takesCaller: true },
+  askMembers: { needs: 'consume', topic: ([request]) => request.topic, group: ([request]) => request.group },
   // Needs only a consumer's rights, because a consumer can also commit any offset.
   changeGroup: { needs: 'consume', topic: ([change]) => change.topic, group: ([change]) => change.group },
   // Names several topics, so `requireTransactionRights` checks it.

@@ -14,14 +14,21 @@ import type {
 } from '@walrus-log/actors/internal/log/shared/transactions.js'
 import {
   type AnswerMessage,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
+  type GroupQuestion,
   type History,
+  IN_FLIGHT_ERROR_LENGTH_MAX,
+  IN_FLIGHT_KEY_BYTES_MAX,
+  IN_FLIGHT_LIMIT_MAX,
   isGroupId,
   isUint8Array,
   MEMBER_NAME_MAX,
+  type MemberAnswer,
   PARTITIONS_MAX,
   type PartitionSize,
+  QUESTIONS_MAX,
   type TopicConfig,
   type TopicRequest,
   WalrusError,
@@ -160,6 +167,9 @@ export interface NodeCalls {
   groups(topic: string | null): GroupCursors[]
   /** Resets or deletes cursors, or pauses or resumes a group. Idempotent. Returns false while a new coordinator waits for earlier members. */
   changeGroup(change: GroupChange): boolean
+  /** Lists or repairs a group's records in flight. Returns null while a new coordinator waits for earlier members. */
+  askMembers(request: GroupQuestion): GroupAnswer | null
+  answerQuestion(answer: MemberAnswer): null
   /** Commits a transaction. Idempotent. */
   transact(request: TransactionRequest): TransactionReply
 
@@ -242,7 +252,7 @@ export interface KnownNode extends Address {
 }
 
 /** Calls whose rights depend on the node's state. Their handlers receive the caller, unless it is a node, and complete the check. */
-export type CallWithCaller = 'openTopic' | 'openExistingTopic' | 'attend' | 'leave' | 'transact'
+export type CallWithCaller = 'openTopic' | 'openExistingTopic' | 'attend' | 'leave' | 'answerQuestion' | 'transact'
 
 /** The handlers of `NodeCalls`. */
 export type NodeMethods = {
@@ -399,7 +409,28 @@ const member = z.object({
   isAssigned: z.boolean().optional(),
   partitions: count.max(PARTITIONS_MAX).optional(),
   identity: z.object({ host: memberName, pid: count.optional(), name: memberName }).optional(),
+  asked: z.array(count).max(QUESTIONS_MAX).optional(),
 })
+
+const question = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('list'), limit: count.max(IN_FLIGHT_LIMIT_MAX) }),
+  z.object({ kind: z.enum(['retry', 'fail']), partition: count, offset: count }),
+])
+const inFlightAttempt = z.strictObject({
+  partition: count,
+  offset: count,
+  timestamp: z.number(),
+  key: z.custom<Uint8Array>((key) => isUint8Array(key) && key.length <= IN_FLIGHT_KEY_BYTES_MAX).nullable(),
+  state: z.enum(['running', 'retrying']),
+  attempt: count,
+  startedAt: z.number().nullable(),
+  dueAt: z.number().nullable(),
+  error: z.string().max(IN_FLIGHT_ERROR_LENGTH_MAX).nullable(),
+})
+const memberAnswer = z.union([
+  z.enum(['done', 'nothing', 'unable', 'unknown']),
+  z.array(inFlightAttempt).max(IN_FLIGHT_LIMIT_MAX),
+])
 
 const patterns = z.array(z.string())
 const rights = z.strictObject({
@@ -484,6 +515,8 @@ const ARGUMENT_SCHEMAS: { [Name in keyof NodeMethods]: z.ZodType } = {
   leave: z.tuple([count]),
   groups: z.tuple([z.string().nullable()]),
   changeGroup: z.tuple([groupChange]),
+  askMembers: z.tuple([z.object({ group: z.string(), topic: z.string(), createdMs: count, question })]),
+  answerQuestion: z.tuple([z.object({ member: count, id: count, answer: memberAnswer })]),
   transact: z.tuple([transactionRequest]),
   schedule: z.tuple([scheduleRequest]),
   scheduleHere: z.tuple([scheduleRequest]),

@@ -67,12 +67,17 @@ export const scheduleRequest = z
     cancelEpochs: z.array(count.nullable()).max(SCHEDULE_CANCELS_MAX).optional(),
     cancelNames: z.array(name).max(SCHEDULE_CANCELS_MAX).optional(),
     run: name.optional(),
+    pause: z.object({ id: name, isPaused: z.boolean() }).optional(),
   })
   .refine(
     ({ cancels, cancelNames = cancels }) => cancelNames.length === cancels.length,
     'needs a name for each cancellation',
   )
   .refine(({ items, run }) => run === undefined || items.length === 0, 'cannot have both run and items')
+  .refine(
+    ({ items, run, pause }) => pause === undefined || (run === undefined && items.length === 0),
+    'cannot have pause with run or items',
+  )
 
 export const pendingQuery = z.object({
   topic: z.string(),

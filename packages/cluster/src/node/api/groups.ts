@@ -17,9 +17,12 @@ import {
   cursorLag,
   type Ends,
   forgetKafkaMembers,
+  type GroupAnswer,
   type GroupChange,
+  type GroupQuestion,
   KafkaGroups,
   type MarkCounts,
+  type MemberAnswer,
   rewound,
   STAGING_TOPIC,
   WalrusError,
@@ -88,6 +91,9 @@ export class GroupApi implements Part {
         this.#with(async ({ coordinator }) => coordinator.leaveAs(id, caller)).then(() => null),
       groups: (topic: string | null) => this.#with(({ coordinator }) => coordinator.groups(topic ?? undefined)),
       changeGroup: (change: GroupChange) => this.#change(change),
+      askMembers: (request: GroupQuestion) => this.#ask(request),
+      answerQuestion: (answer: MemberAnswer, caller = NODE_CALLER) =>
+        this.#with(async ({ coordinator }) => coordinator.answer(answer, caller)).then(() => null),
       transact: (request: TransactionRequest, caller = NODE_CALLER) => this.#transact(request, caller),
       kafkaStage: async (...args: Parameters<KafkaTransactionCalls['produce']>) => {
         await this.requireTransactions()
@@ -205,6 +211,11 @@ export class GroupApi implements Part {
     if (!isKnown()) throw new WalrusError('UNKNOWN_TOPIC', `topic ${member.topic} was deleted; create it again`)
     const { partitions } = catalog.topics.get(member.topic)!
     return this.#with(({ coordinator }) => coordinator.attend(member, partitions, caller))
+  }
+
+  #ask(request: GroupQuestion): Promise<GroupAnswer | null> {
+    const partitions = this.#options.catalog.topics.get(request.topic)?.partitions ?? 0
+    return this.#with(({ coordinator }) => coordinator.ask(request, partitions))
   }
 
   async #change(change: GroupChange): Promise<boolean> {

@@ -208,7 +208,7 @@ async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCu
   return groups
 }
 
-async function readGroup(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
+export async function readGroup(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
   // Also accept the names of Kafka groups, which need not follow our naming rules.
   if (!isGroupId(group)) checkName('group', group)
   const known = (await readGroups(topic)).find((cursors) => cursors.group === group)
@@ -217,7 +217,7 @@ async function readGroup(topic: AdministeredTopic, group: string): Promise<Group
   throw unknownGroup({ group, topic: topic.place.config.name })
 }
 
-async function readChangeable(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
+export async function readChangeable(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
   const known = await readGroup(topic, group)
   if (!mayBeOfEntities(group)) return known
   const configs = await topic.client.control.topics()

@@ -1,7 +1,17 @@
 // The client side of consumer groups in a cluster: joins this process's consumers to their group coordinator, sends their
 // heartbeats, and caches their assignments.
 
-import { consumerFenced, type GroupChange, type GroupCursors, type Holding, isDate, type Share } from '@walrus-log/core'
+import {
+  consumerFenced,
+  type GroupAnswer,
+  type GroupChange,
+  type GroupCursors,
+  type GroupQuestion,
+  type Holding,
+  isDate,
+  type MemberAnswer,
+  type Share,
+} from '@walrus-log/core'
 import type {
   CursorLogPlace,
   GroupAdminCalls,
@@ -26,7 +36,10 @@ import { lanesSettled } from './lanes-settled.js'
 export interface ClusterGroupsOptions {
   client: LogClient
   /** A pending call keeps the process alive. */
-  destination: Pick<Destination, 'attend' | 'leave' | 'groups' | 'changeGroup' | 'shortenCursors'>
+  destination: Pick<
+    Destination,
+    'attend' | 'leave' | 'groups' | 'changeGroup' | 'askMembers' | 'answerQuestion' | 'shortenCursors'
+  >
   /** The heartbeat call, which does not keep the process alive. */
   listen: Destination['attend']
   openCursorTopic: () => Promise<TopicPlace>
@@ -87,6 +100,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
       ...start,
       shares: null,
       released: [],
+      asked: [],
       partitions: place.partitions.length,
       ...(request.identity && { identity: request.identity }),
     }
@@ -118,8 +132,11 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     const { id, group, topic } = member.state
     if (attendance === undefined || !this.#members.has(id)) return
     for (const move of attendance.moves) this.#options.onEvent({ type: 'cursor-moved', topic, group, ...move })
-    this.#heartbeat(member, { shares: attendance.shares, isAssigned: attendance.isAssigned })
+    const { shares, isAssigned, questions = [] } = attendance
+    const fresh = questions.filter((question) => !member.state.asked!.includes(question.id))
+    this.#heartbeat(member, { shares, isAssigned, asked: questions.map((question) => question.id) })
     this.#links.notify(member.thread, id)
+    for (const question of fresh) this.#links.notify(member.thread, { ...question, member: id })
   }
 
   #heartbeat(member: Member, change: Partial<DistantMember>): void {
@@ -201,6 +218,14 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   changeGroup(change: GroupChange): Promise<void> {
     return this.#options.destination.changeGroup(change)
+  }
+
+  askMembers(request: GroupQuestion): Promise<GroupAnswer> {
+    return this.#options.destination.askMembers(request)
+  }
+
+  answerQuestion(answer: MemberAnswer): Promise<void> {
+    return this.#options.destination.answerQuestion(answer)
   }
 
   /** Returns the statistics of every group that has a cursor in the topic. */

@@ -43,8 +43,8 @@ export class GroupLinks<Owner> {
     return this.#links.get(client)?.life === life
   }
 
-  notify(thread: ConsumerThread, member: Notice): void {
-    if (this.has(thread)) this.#links.get(thread.client)!.send(member)
+  notify(thread: ConsumerThread, notice: Notice): void {
+    if (this.has(thread)) this.#links.get(thread.client)!.send(notice)
   }
 
   /** Called when the thread has exited. */

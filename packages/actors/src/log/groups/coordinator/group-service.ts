@@ -8,11 +8,15 @@ import {
   cursorEnd,
   cursorsPastEnd,
   forgetKafkaMembers,
+  type GroupAnswer,
   type GroupChange,
   type GroupCursors,
+  type GroupQuestion,
   groupsOf,
   KafkaGroups,
   type KafkaGroupsOptions,
+  type MemberAnswer,
+  MemberQuestions,
   ownerBySettings,
   rewound,
   type Timer,
@@ -83,6 +87,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   readonly #onEvent: (event: CursorEvent | TaskFailed) => void
   /** Only the groups that have members. All other group state is in the cursor log. */
   readonly #groups = new Map<string, Group>()
+  readonly #questions: MemberQuestions
   #log: CursorLog | undefined
   /** Defined whenever `#log` is. */
   #kafka: KafkaGroups | undefined
@@ -104,6 +109,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     this.#host = host
     this.#client = client
     this.#onEvent = onEvent
+    this.#questions = new MemberQuestions(client.machine)
   }
 
   async cursorLog(): Promise<CursorLogPlace> {
@@ -261,6 +267,19 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     await this.#stored([change.topic])
   }
 
+  async askMembers(request: GroupQuestion): Promise<GroupAnswer> {
+    await this.#placeOf(request.topic, request.createdMs)
+    const group = this.#groups.get(keyOf(request))
+    return this.#questions.ask(request, group?.assignments ?? [], (member, asked) => {
+      this.#links.notify(group!.members.get(member)!, { ...asked, member })
+      return true
+    })
+  }
+
+  async answerQuestion(answer: MemberAnswer): Promise<void> {
+    this.#questions.answer(answer)
+  }
+
   async groupShare(membership: Membership): Promise<Share[]> {
     this.#requireOpen()
     return this.#groupOf(membership).share(membership.member)
@@ -278,6 +297,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async leaveGroup(membership: Membership): Promise<void> {
     this.#groups.get(keyOf(membership))?.leave(membership.member)
+    this.#questions.left(membership.member)
   }
 
   async cursorMoved(event: CursorEvent): Promise<void> {
@@ -374,6 +394,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#links.close()
+    this.#questions.close()
     this.#resume?.cancel()
     this.#transactions?.then((transactions) => transactions.close()).catch(() => {})
   }

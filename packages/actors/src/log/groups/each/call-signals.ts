@@ -12,6 +12,12 @@ export function partitionSignalOf(context: DeliveryContext): AbortSignal {
   return (context as DeliveryContext & { [PARTITION_SIGNAL]: AbortSignal })[PARTITION_SIGNAL]
 }
 
+/** `Delivery.note` is the `Call` while it runs and its outcome counts, and this after it has failed. */
+export interface AttemptNote {
+  startedMs: number
+  error: string | undefined
+}
+
 /** One call of an `each` handler. Its signal is created on first use, because creating one costs as much as dozens of calls. */
 export class Call<Item = unknown> {
   readonly attempt: number
@@ -19,13 +25,23 @@ export class Call<Item = unknown> {
   readonly signal = undefined
   readonly #signals: CallSignals
   readonly #delivery: Delivery<Item>
+  /** The start of the event loop's turn in which the call started. */
+  readonly #turn: { readonly ms: number }
+  /** The error of the previous attempt. */
+  readonly #error: string | undefined
   #controller: AbortController | undefined
   #hasEnded = false
 
-  constructor(signals: CallSignals, delivery: Delivery<Item>) {
+  constructor(signals: CallSignals, delivery: Delivery<Item>, turn: { readonly ms: number }) {
     this.attempt = delivery.tries + 1
     this.#signals = signals
     this.#delivery = delivery
+    this.#turn = turn
+    this.#error = (delivery.note as AttemptNote | undefined)?.error
+  }
+
+  static noteOf(call: Call): AttemptNote {
+    return { startedMs: call.#turn.ms, error: call.#error }
   }
 
   static deliveryOf<Item>(call: Call<Item>): Delivery<Item> {

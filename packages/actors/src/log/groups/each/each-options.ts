@@ -14,6 +14,7 @@ import * as z from '../../../runtime/schema.js'
 import type { LogRecord } from '../../read/batch.js'
 import type { CallOptions } from '../../shared/options.js'
 import type { Transaction } from '../../transaction/transaction-options.js'
+import { Slots } from './slots.js'
 
 /** The second argument of the function passed to `each`. */
 export interface DeliveryContext {
@@ -31,7 +32,7 @@ export type RetryPause = (attempt: number, error: unknown) => number | undefined
 
 /** Options of `consumer.each`. */
 export type EachOptions = {
-  /** The maximum number of concurrent calls. Default: 1. */
+  /** The maximum number of concurrent calls. Default: 1, or the size of `slots`. */
   parallel?: number | undefined
   /**
    * Whether a record waits for earlier records with its key (`'key'`, the default), in its partition (`'partition'`),
@@ -52,6 +53,19 @@ export type EachOptions = {
   timeoutMs?: number | undefined
   /** The maximum number of calls that this consumer starts per second, retries included. May be a fraction. Default: no limit. */
   ratePerSecond?: number | undefined
+  /** The maximum number of concurrent calls for each key. The keys take turns. Needs `order: 'none'`. Default: no limit. */
+  parallelPerKey?: number | undefined
+  /** The maximum number of calls started per second for each key, retries included. May be a fraction. The keys take turns. Default: no limit. */
+  ratePerSecondPerKey?: number | undefined
+  /**
+   * Of a key's records that have been read but not started, runs only the newest, and counts the others as handled. Redriven records always
+   * run. Not with `order: 'partition'`. Default: false.
+   */
+  coalesce?: boolean | undefined
+  /** A limit on concurrent calls that this consumer shares with others of its thread. */
+  slots?: Slots | undefined
+  /** A free slot of `slots` goes to the consumer with the highest priority that has a record ready. Default: 0. */
+  priority?: number | undefined
 }
 
 /** Handles a record, and appends its results to the transaction. They count only if the function returns or resolves in time. */
@@ -80,8 +94,14 @@ const PAUSE_WORDS = `a number of milliseconds from 0 to ${PAUSE_MS_MAX}`
 
 const isPause = (ms: unknown): ms is number => typeof ms === 'number' && ms >= 0 && ms <= PAUSE_MS_MAX
 
+const rate = () =>
+  z.known<number>(
+    (rate) => typeof rate === 'number' && Number.isFinite(rate) && isPause(1000 / rate),
+    'a finite number above 0 (at least one call a year)',
+  )
+
 const eachFields = () => ({
-  parallel: z._default(z.whole(1, OPEN_RECORDS_MAX), 1),
+  parallel: z.optional(z.whole(1, OPEN_RECORDS_MAX)),
   order: z._default(z.enum(['key', 'partition', 'none']), 'key'),
   retryMs: z.optional(
     z.known<readonly number[] | RetryPause>(
@@ -93,12 +113,12 @@ const eachFields = () => ({
   timeoutMs: z.optional(
     z.known<number>((ms) => isPause(ms) && ms > 0, `a number of milliseconds above 0 and up to ${PAUSE_MS_MAX}`),
   ),
-  ratePerSecond: z.optional(
-    z.known<number>(
-      (rate) => typeof rate === 'number' && Number.isFinite(rate) && isPause(1000 / rate),
-      'a finite number above 0 (at least one call a year)',
-    ),
-  ),
+  ratePerSecond: z.optional(rate()),
+  parallelPerKey: z.optional(z.whole(1, OPEN_RECORDS_MAX)),
+  ratePerSecondPerKey: z.optional(rate()),
+  coalesce: z._default(z.boolean(), false),
+  slots: z.optional(z.known<Slots>((given) => given instanceof Slots, 'the result of new Slots(size)')),
+  priority: z.optional(z.known<number>(Number.isFinite, 'a finite number')),
 })
 
 const eachOptions = z.later(() => z.optionsOf<EachOptions>()(eachFields()))
@@ -148,7 +168,8 @@ export function withLongestPause(pauseMs: RetryPause, pauseMsMax: number): Retry
   return pauseMs
 }
 
-export interface FilledEachOptions {
+export interface FilledEachOptions
+  extends Pick<EachOptions, 'parallelPerKey' | 'ratePerSecondPerKey' | 'coalesce' | 'slots' | 'priority'> {
   parallel: number
   order: DeliveryOrder
   /** Rethrows errors of the user's function, and throws `INVALID_ARGUMENT` if it returns an invalid delay. */
@@ -168,13 +189,27 @@ export function checkEach(deliver: unknown, options: EachOptions, topic: string)
   if (typeof deliver !== 'function') {
     throw invalidOption('deliver', 'a function', deliver)
   }
-  const { parallel, order, retryMs = [], deadLetters, timeoutMs, ratePerSecond } = checkOptions(eachOptions(), options)
+  const { retryMs = [], ...checked } = checkOptions(eachOptions(), options)
+  const { order, deadLetters, timeoutMs, ratePerSecond, slots } = checked
+  if (checked.parallelPerKey !== undefined && order !== 'none')
+    throw invalid(
+      'parallelPerKey',
+      `order '${order}' runs one call at a time for each key; set order: 'none' with parallelPerKey`,
+    )
+  if (checked.coalesce && order === 'partition')
+    throw invalid('coalesce', "coalesce lets a key's newest record overtake other keys; use order 'key' or 'none'")
+  if (checked.priority !== undefined && slots === undefined)
+    throw invalid(
+      'priority',
+      'priority ranks the consumers that share slots; pass the same option slots to all of them',
+    )
+  const parallel = checked.parallel ?? Math.min(slots?.size ?? 1, OPEN_RECORDS_MAX)
   if (deadLetters !== undefined) checkName('topic', deadLetters)
   if (deadLetters === topic) {
     throw invalid('deadLetters', `dead letters in ${topic} itself would be redelivered forever; name another topic`)
   }
   const countsCrashes = deadLetters !== undefined && !relays.has(deliver)
-  const filled = { parallel, order, deadLetters, timeoutMs, ratePerSecond, countsCrashes }
+  const filled = { ...checked, parallel, order, deadLetters, timeoutMs, ratePerSecond, countsCrashes }
   if (typeof retryMs === 'function')
     return { ...filled, pauseMs: checkedPause(retryMs), pauseMsMax: longestPauses.get(retryMs) ?? PAUSE_MS_MAX }
   const pauses = [...retryMs]

@@ -2,6 +2,9 @@ import {
   CallDeadlines,
   type Checkpoint,
   type Delivery,
+  type MemberAnswer,
+  type Question,
+  type Repair,
   RetryScheduler,
   TIMER_MS_MAX,
   WalrusError,
@@ -16,11 +19,13 @@ import { isReadTurnOver } from '../../client/turn.js'
 import type { LogRecord } from '../../read/batch.js'
 import type { FilledConsumerOptions } from '../../shared/options.js'
 import type { ConsumerSession } from '../consumer-session.js'
-import { DeadLetters, letterHeaders } from '../dead-letters.js'
+import { DeadLetters, errorText, letterHeaders } from '../dead-letters.js'
 import type { PartitionWatch } from '../partition-watch.js'
-import { Call, CallSignals } from './call-signals.js'
+import { type AttemptNote, Call, CallSignals } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
 import type { Deliver, FilledEachOptions } from './each-options.js'
+import { findLoaded, listInFlight } from './in-flight.js'
+import type { SlotUser } from './slots.js'
 import type { TransformRun } from './transform-run.js'
 
 /** The parts of the consumer that `each` uses. */
@@ -43,14 +48,16 @@ const CALLS_PER_CLOCK_CHECK = 16
  * timers. `run` is the read loop, and each concurrent call has its own loop (`#callInTurn`). `#turn` does the rest once per event loop
  * turn, so that one commit covers all calls that finished in that turn.
  */
-export class EachRun implements Contender {
+export class EachRun implements Contender, SlotUser {
   readonly deliveries: RetryScheduler<LogRecord>
+  readonly priority: number
   readonly #parts: EachParts
   readonly #deliver: Deliver<unknown>
   readonly #options: FilledEachOptions
   readonly #signals = new CallSignals()
   readonly #deadlines: CallDeadlines<Call<LogRecord>> | undefined
   readonly #exclusion: Exclusion
+  readonly #hasRate: boolean
   /** The suspect record that is keeping the thread's other consumers from starting calls. */
   #suspect: Delivery<LogRecord> | undefined
   #isPaused = false
@@ -75,17 +82,23 @@ export class EachRun implements Contender {
   #isCommitting = false
   #isYielding = false
   #calls = 0
+  /** When the first call of this turn of the event loop started. The others share that time. */
+  #turnStart: { ms: number } | undefined
   #immediate: NodeJS.Immediate | undefined
   #timer: NodeJS.Timeout | undefined
   #timerMs = Number.POSITIVE_INFINITY
 
   constructor(parts: EachParts, deliver: Deliver<unknown>, options: FilledEachOptions) {
-    const { parallel, order, ratePerSecond, timeoutMs, countsCrashes } = options
+    const { parallel, order, ratePerSecond, parallelPerKey, ratePerSecondPerKey, timeoutMs, countsCrashes } = options
     const checkpoint = options.transform === undefined ? parts.options.checkpoint : transformCheckpoint(parts, options)
     const dueMsMax = (): number => Math.ceil(this.#nowMs + options.pauseMsMax)
     const hasBacklog = options.transform && (() => parts.session.held.hasMore)
     const rules = { parallel, order, checkpoint, ratePerSecond, countsCrashes, dueMsMax, hasBacklog }
-    this.deliveries = new RetryScheduler(rules)
+    // A redriven record is older than its offset says, and somebody has asked for it to run.
+    const coalesces = options.coalesce ? (record: LogRecord): boolean => !record.isRedriven : undefined
+    this.deliveries = new RetryScheduler({ ...rules, parallelPerKey, ratePerSecondPerKey, coalesces })
+    this.priority = options.priority ?? 0
+    this.#hasRate = (ratePerSecond ?? ratePerSecondPerKey) !== undefined
     this.#deadlines = timeoutMs === undefined ? undefined : new CallDeadlines(timeoutMs)
     this.#exclusion = Exclusion.of(parts.client)
     this.#parts = parts
@@ -101,6 +114,7 @@ export class EachRun implements Contender {
   async run(): Promise<void> {
     const { client, topic, session, watch, use, options } = this.#parts
     this.#exclusion.join(this)
+    this.#options.slots?.join(this)
     try {
       const { deadLetters } = this.#options
       const withRetries = <Result>(attempt: () => Promise<Result>) =>
@@ -108,7 +122,7 @@ export class EachRun implements Contender {
       if (deadLetters !== undefined)
         this.#deadLetters = await withRetries(() => DeadLetters.open(client, deadLetters, topic.config.codec))
       if (this.#options.transform !== undefined) await withRetries(() => this.#beginTransform())
-      const hasKeys = this.#options.order === 'key'
+      const hasKeys = this.#options.order === 'key' || this.deliveries.looksAhead
       await withRetries(() => use(() => session.deliverTo(this.deliveries, hasKeys, this.#transform?.output)))
       while (!this.#isStopped) {
         const generation = watch.arm()
@@ -163,6 +177,7 @@ export class EachRun implements Contender {
     clearTimeout(this.#timer)
     this.deliveries.stop()
     this.#exclusion.leave(this)
+    this.#options.slots?.leave(this)
     this.#signals.stop()
   }
 
@@ -181,6 +196,18 @@ export class EachRun implements Contender {
 
   get running(): number {
     return this.deliveries.running
+  }
+
+  get wantsSlot(): boolean {
+    return !this.#isEnding() && this.deliveries.wantsToStart
+  }
+
+  get awaitsCommit(): boolean {
+    return this.deliveries.awaitsCommit
+  }
+
+  onSlot(): void {
+    this.#turnSoon()
   }
 
   onExclusion(): void {
@@ -251,8 +278,12 @@ export class EachRun implements Contender {
     // Yield periodically, or handlers that never wait for I/O would starve the event loop.
     this.#isYielding = ++this.#calls % CALLS_PER_CLOCK_CHECK === 0 && isReadTurnOver()
     if (this.#isYielding) this.#turnSoon()
-    if (this.#options.ratePerSecond !== undefined) this.deliveries.wake(this.#nowMs)
-    return this.deliveries.start()
+    if (this.#hasRate) this.deliveries.wake(this.#nowMs)
+    const { slots } = this.#options
+    if (slots === undefined) return this.deliveries.start()
+    const delivery = slots.mayStart(this) ? this.deliveries.start() : undefined
+    if (delivery !== undefined) slots.started(this)
+    return delivery
   }
 
   /** Calls the handler with one record at a time until none is ready. Never rejects. */
@@ -264,6 +295,7 @@ export class EachRun implements Contender {
       if (assigning) {
         await assigning
         if (this.#isStopped) return
+        this.#turnSoon()
         // The call could change the state that the partition's next assignment has loaded.
         if (delivery.of.isGone) {
           this.deliveries.failed(delivery, 0)
@@ -272,7 +304,9 @@ export class EachRun implements Contender {
         }
       }
       let failure: { error: unknown } | undefined
-      const call = new Call(this.#signals, delivery)
+      this.#turnStart ??= { ms: this.#nowMs }
+      const call: Call<LogRecord> = new Call(this.#signals, delivery, this.#turnStart)
+      delivery.note = call
       const context = transform === undefined ? Call.contextOf(call) : transform.begin(call)
       this.#deadlines?.start(call, this.#nowMs)
       try {
@@ -284,8 +318,10 @@ export class EachRun implements Contender {
       }
       Call.end(call)
       const records = transform?.end(context)
-      if (this.#isStopped || this.#deadlines?.end(call) === false) return
-      if (failure !== undefined) await this.#failed(delivery, failure.error)
+      if (this.#isStopped || delivery.note !== call) return
+      this.#deadlines?.end(call)
+      delivery.note = undefined
+      if (failure !== undefined) await this.#failed(call, failure.error)
       else if (transform === undefined) this.deliveries.handled(delivery)
       else {
         const waiting = transform.finish(delivery, records!, 'handled')
@@ -295,16 +331,51 @@ export class EachRun implements Contender {
     }
   }
 
-  /** Fails the attempt without waiting for the call, whose outcome is ignored. Never rejects. */
-  async #timeOut(call: Call<LogRecord>): Promise<void> {
+  /** Fails the attempt without waiting for the call, whose outcome is ignored. Never rejects. See `#failed`. */
+  async #abort(call: Call<LogRecord>, error: WalrusError, isLast = false): Promise<boolean> {
     const delivery = Call.deliveryOf(call)
-    const error = timeoutError(this.#options.timeoutMs!)
+    delivery.note = undefined
+    this.#deadlines?.end(call)
     Call.abort(call, error)
     Call.end(call)
     // An abort listener may have closed the consumer.
-    if (this.#isStopped) return
-    await this.#failed(delivery, error)
+    if (this.#isStopped) return false
+    const isBuried = await this.#failed(call, error, isLast)
     this.#ended(delivery)
+    return isBuried
+  }
+
+  /** Never rejects. */
+  async answer(question: Question): Promise<MemberAnswer['answer']> {
+    const { deliveries } = this
+    if (question.kind === 'list') return this.#isStopped ? 'nothing' : listInFlight(deliveries, question.limit)
+    const delivery = findLoaded(deliveries, question.partition, question.offset)
+    if (delivery === undefined || this.#isStopped) return 'nothing'
+    if (question.kind === 'fail') return this.#failNow(delivery)
+    deliveries.wake(this.#nowMs)
+    this.#turnSoon()
+    return deliveries.retryNow(delivery) ? 'done' : 'nothing'
+  }
+
+  async #failNow(delivery: Delivery<LogRecord>): Promise<Repair> {
+    const { note } = delivery
+    if (this.#deadLetters === undefined) return 'unable'
+    const error = abortedError((note instanceof Call ? Call.noteOf(note) : (note as AttemptNote | undefined))?.error)
+    const { of: open } = delivery
+    let isBuried: boolean
+    if (note instanceof Call) isBuried = await this.#abort(note as Call<LogRecord>, error, true)
+    else {
+      if (!this.deliveries.startToBury(delivery)) return 'nothing'
+      isBuried = await this.#bury(delivery, delivery.tries, error, delivery.dueMs)
+      this.#ended(delivery)
+    }
+    if (!isBuried || open.isGone || this.#isStopped) return 'unknown'
+    if (this.#parts.options.checkpoint === 'manual') return 'done'
+    // Until its cursor is committed, a crash would bring the record back.
+    const { changes } = open
+    await this.#parts.session.commitHandled().catch(() => {})
+    this.#turnSoon()
+    return open.changesDurable >= changes && !this.#transform?.output.isRefused(open) ? 'done' : 'unknown'
   }
 
   #ended({ of }: Delivery<LogRecord>): void {
@@ -312,24 +383,44 @@ export class EachRun implements Contender {
     this.#turnSoon()
   }
 
-  async #failed(delivery: Delivery<LogRecord>, error: unknown): Promise<void> {
-    const { deliveries } = this
-    if (delivery.of.isGone) return deliveries.failed(delivery, 0)
+  /** Resolves to whether the record has become a dead letter. With `isLast`, it is not retried. */
+  async #failed(call: Call<LogRecord>, error: unknown, isLast = false): Promise<boolean> {
+    const delivery = Call.deliveryOf(call)
+    // The copy drops the reference to a longer message.
+    delivery.note = { ...Call.noteOf(call), error: Buffer.from(errorText(error)).toString() }
     const attempts = delivery.tries + 1
+    let dueMs = 0
     try {
-      const pauseMs = this.#options.pauseMs(attempts, error)
-      if (pauseMs !== undefined) return deliveries.failed(delivery, Math.max(Math.ceil(this.#nowMs + pauseMs), 0))
-      if (this.#deadLetters === undefined) throw error
-      const { topic, group } = this.#parts
-      const why = { topic: topic.config.name, group, attempts }
-      const letter = this.#transform?.letterOf(delivery.item!, letterHeaders(delivery.item!, why, error))
-      if (letter !== undefined) return await this.#transform!.finish(delivery, letter, 'buried')
-      await this.#deadLetters.put(delivery.item!, why, error)
-      deliveries.buried(delivery)
+      if (!delivery.of.isGone) {
+        const pauseMs = isLast ? undefined : this.#options.pauseMs(attempts, error)
+        if (pauseMs !== undefined) dueMs = Math.max(Math.ceil(this.#nowMs + pauseMs), 0)
+        else if (this.#deadLetters === undefined) throw error
+        else return this.#bury(delivery, attempts, error)
+      }
     } catch (fatal) {
       if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
-      // The record is retried without delay, by the group's next consumer or after the outage.
-      deliveries.failed(delivery, 0)
+    }
+    this.deliveries.failed(delivery, dueMs)
+    return false
+  }
+
+  /** Resolves to whether the dead letter was written. Otherwise the record is retried at `dueMs`. */
+  async #bury(delivery: Delivery<LogRecord>, attempts: number, error: unknown, dueMs = 0): Promise<boolean> {
+    const { topic, group } = this.#parts
+    const why = { topic: topic.config.name, group, attempts }
+    try {
+      const letter = this.#transform?.letterOf(delivery.item!, letterHeaders(delivery.item!, why, error))
+      if (letter !== undefined) await this.#transform!.finish(delivery, letter, 'buried')
+      else {
+        await this.#deadLetters!.put(delivery.item!, why, error)
+        this.deliveries.buried(delivery)
+      }
+      return true
+    } catch (fatal) {
+      if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
+      // The group's next consumer retries it, or this one after the outage.
+      this.deliveries.failed(delivery, dueMs)
+      return false
     }
   }
 
@@ -348,14 +439,18 @@ export class EachRun implements Contender {
     const { generation } = this.#parts.session.held
     if (generation !== this.#generation) this.#signals.abortLost()
     this.#generation = generation
-    if (this.#deadlines) for (const call of this.#deadlines.takeExpired(this.#nowMs)) void this.#timeOut(call)
+    if (this.#deadlines)
+      for (const call of this.#deadlines.takeExpired(this.#nowMs))
+        void this.#abort(call, timeoutError(this.#options.timeoutMs!))
     deliveries.wake(this.#nowMs)
     this.#maybeCommit()
     this.#proceed()
     // The next record may be waiting for its crash mark to be committed.
     this.#maybeCommit()
     this.#excludeOthers()
+    this.#options.slots?.passOn(this)
     this.#setTimer()
+    this.#turnStart = undefined
     if (this.#hasWork || this.#isOver || (this.#isExhausted && !this.#awaitsAssignment)) this.#parts.watch.wake()
   }
 
@@ -413,6 +508,11 @@ function timeoutError(timeoutMs: number): WalrusError {
     'HANDLER_TIMEOUT',
     `the call did not finish within ${timeoutMs} ms; raise timeoutMs, or check what the handler is waiting for`,
   )
+}
+
+function abortedError(lastError: string | undefined): WalrusError {
+  const message = 'the record was given up with failNow; redrive its dead letter to try it again'
+  return new WalrusError('HANDLER_ABORTED', message, lastError === undefined ? {} : { cause: lastError })
 }
 
 function crashError(): WalrusError {

@@ -1,4 +1,4 @@
-import type { DeliveryCounts } from '@walrus-log/core'
+import type { DeliveryCounts, MemberAnswer, Question } from '@walrus-log/core'
 import { withinDeadline } from '../../../runtime/deadline.js'
 import { usedByEach } from '../consumer-session.js'
 import { checkEach, type Deliver, type EachOptions } from './each-options.js'
@@ -54,6 +54,10 @@ export class Each {
     this.#run!.finish()
     // Ignore a rejection here, because `each` reports its own failure.
     await withinDeadline(this.#running, deadlineMs).catch(() => {})
+  }
+
+  answer(question: Question): Promise<MemberAnswer['answer']> | undefined {
+    return this.#run?.answer(question)
   }
 
   setPaused(isPaused: boolean): void {

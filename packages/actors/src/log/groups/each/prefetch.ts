@@ -17,7 +17,7 @@ export class Prefetcher {
   readonly #offered = new WeakMap<OpenRecords<LogRecord>, number>()
   #turn = 0
 
-  /** `hasKeys` is set if delivery is ordered by key. */
+  /** `hasKeys` is set if the scheduler needs the keys. */
   constructor(deliveries: RetryScheduler<LogRecord>, hasKeys: boolean) {
     this.deliveries = deliveries
     this.#hasKeys = hasKeys
@@ -40,7 +40,8 @@ export class Prefetcher {
       idle = this.canOffer(partition) ? 0 : idle + 1
       if (idle > 0 || this.#offerFromMemory(partition) > 0 || !partition.hasMore) continue
       await fill(partition)
-      this.#offerFromMemory(partition)
+      // Let a rule that chooses among the keys see all that was read, before any call starts.
+      while (this.#offerFromMemory(partition) > 0 && this.deliveries.looksAhead);
       if (--fills === 0) return
     }
   }

@@ -1,0 +1,126 @@
+// Lists and repairs the records that a group's consumers have in flight. See core/cursor/member-questions.ts.
+
+import {
+  checkOptions,
+  type GroupAnswer,
+  type GroupCursors,
+  IN_FLIGHT_LIMIT_MAX,
+  type InFlightAttempt,
+  oldestFirst,
+  type Question,
+  unlessAborted,
+  WalrusError,
+} from '@walrus-log/core'
+import * as z from '../../../runtime/schema.js'
+import { choosePartitions, highWatermark, readStored } from '../../read/reader.js'
+import { readRetained } from '../../read/retained.js'
+import { abortSignal, type CallOptions } from '../../shared/options.js'
+import { keyOfListed } from '../each/in-flight.js'
+import { type AdministeredTopic, readChangeable, readGroup } from './group-admin.js'
+import type { GroupMember } from './group-admin-options.js'
+
+/** A record in the result of `topic.inFlight`. */
+export interface InFlightRecord extends InFlightAttempt {
+  /** The consumer that has the record. Null if its partition has none, or if that consumer has not answered. */
+  member: GroupMember | null
+}
+
+/** Options of `topic.inFlight`. */
+export type InFlightOptions = CallOptions & {
+  /** The maximum number of records, up to 1,000. Default: 100. */
+  limit?: number | undefined
+}
+
+/** Names the record of `topic.retryNow` and `topic.failNow`. An `InFlightRecord` will do. */
+export interface RecordPlace {
+  /** The record's partition. */
+  partition: number
+  /** The record's offset. */
+  offset: number
+}
+
+const inFlightOptions = z.later(() =>
+  z.optionsOf<InFlightOptions>()({
+    limit: z._default(z.whole(1, IN_FLIGHT_LIMIT_MAX), 100),
+    signal: z.optional(abortSignal()),
+  }),
+)
+const recordPlace = z.later(() => z.optionsOf<RecordPlace>()({ partition: z.whole(0), offset: z.whole(0) }))
+
+function ask(
+  { client }: AdministeredTopic,
+  { group, topic, createdMs }: GroupCursors,
+  question: Question,
+): Promise<GroupAnswer> {
+  return client.control.askMembers({ group, topic, createdMs, question })
+}
+
+/** See `Topic.inFlight`. */
+export async function inFlight(
+  topic: AdministeredTopic,
+  group: string,
+  options: InFlightOptions,
+): Promise<InFlightRecord[]> {
+  const { limit, signal } = checkOptions(inFlightOptions(), options)
+  signal?.throwIfAborted()
+  const known = await unlessAborted(signal, readGroup(topic, group))
+  const { records, partitions } = await unlessAborted(signal, ask(topic, known, { kind: 'list', limit }))
+  const answered = new Set(partitions)
+  const cursors = known.cursors.filter(({ partition }) => !answered.has(partition))
+  const stored = await unlessAborted(signal, storedRetries(topic, cursors, limit, signal))
+  return [...records, ...stored].sort(oldestFirst).slice(0, limit)
+}
+
+/** Reads at most `limit` of the retrying records that the cursors name, beginning with the first of each partition. */
+async function storedRetries(
+  { client, place, access }: AdministeredTopic,
+  cursors: GroupCursors['cursors'],
+  limit: number,
+  signal: AbortSignal | undefined,
+): Promise<InFlightRecord[]> {
+  const found: InFlightRecord[] = []
+  for (let at = 0, left = cursors; left.length > 0; at += 3) {
+    left = left.filter(({ marks }) => at < (marks?.retries.length ?? 0))
+    for (const { partition, marks } of left) {
+      if (found.length === limit) return found
+      const [offset, attempt, dueAt] = marks!.retries.slice(at, at + 3)
+      if (partition >= place.partitions.length || offset >= highWatermark(client, place.partitions[partition])) continue
+      const read = (from: number) => readStored(client, place, access, { partition, from, follow: false, signal })
+      for await (const [record] of readRetained(offset, read)) {
+        const state = { state: 'retrying', attempt, startedAt: null, dueAt, error: null, member: null } as const
+        if (record?.offset === offset)
+          found.push({ partition, offset, timestamp: record.timestamp, key: keyOfListed(record), ...state })
+        break
+      }
+    }
+  }
+  return found
+}
+
+/** See `Topic.retryNow` and `Topic.failNow`. */
+export async function repair(
+  topic: AdministeredTopic,
+  kind: 'retry' | 'fail',
+  group: string,
+  record: RecordPlace,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const place = checkOptions(recordPlace(), { partition: record?.partition, offset: record?.offset })
+  topic.client.requireWritable(`${kind}Now()`)
+  const known = await unlessAborted(signal, readChangeable(topic, group))
+  choosePartitions(topic.place, place.partition)
+  const { repair, silent } = await unlessAborted(signal, ask(topic, known, { kind, ...place }))
+  const name = `offset ${place.offset} of partition ${place.partition} of ${known.topic}`
+  if (silent.length > 0) {
+    const [{ pid = 'unknown', host = 'an unknown host' }] = silent
+    const message = `process ${pid} on ${host} has not answered about ${name}, and may still do what was asked; check whether its thread is blocked or it runs an earlier release, and call inFlight again`
+    throw new WalrusError('UNKNOWN_OUTCOME', message)
+  }
+  if (repair === 'unknown') {
+    const message = `the repair of ${name} was interrupted, and may or may not have taken effect; call inFlight, and repeat it if the record is still listed`
+    throw new WalrusError('UNKNOWN_OUTCOME', message)
+  }
+  if (repair !== 'unable') return repair === 'done'
+  const message = `${name} cannot become a dead letter, because its consumer has no topic for them; pass deadLetters to each`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'deadLetters' })
+}
