@@ -1,0 +1,32 @@
+import { once } from 'node:events'
+import { isWalrusError } from 'walrus-log'
+
+/** A position that the log can no longer continue from, or that is malformed. */
+const UNUSABLE = ['LOG_DIVERGED', 'OFFSET_OUT_OF_RANGE', 'INVALID_ARGUMENT']
+
+/**
+ * Sends the topic's new records as server-sent events.
+ *
+ * @param {import('walrus-log').Topic} topic
+ * @param {import('node:http').IncomingMessage} request
+ * @param {import('node:http').ServerResponse} response
+ */
+export async function sendFeed(topic, request, response) {
+  if (response.destroyed) return
+  const gone = new AbortController()
+  const { signal } = gone
+  response.on('close', () => gone.abort())
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
+  const positions = request.headers['last-event-id']?.toString().split(',') ?? []
+  try {
+    for await (const batch of topic.read({ from: 'end', positions, follow: true, signal })) {
+      const values = [...batch].filter(({ isRedriven }) => !isRedriven).map(({ value }) => value)
+      const event = `id: ${batch.positions.join()}\ndata: ${JSON.stringify(values)}\n\n`
+      if (!response.write(event)) await once(response, 'drain', { signal })
+    }
+  } catch (error) {
+    if (isWalrusError(error) && UNUSABLE.includes(error.code)) response.write('event: reset\nid:\ndata:\n\n')
+    else if (!signal.aborted) console.error(error)
+  }
+  response.end()
+}
