@@ -1,6 +1,7 @@
 // The options that choose the next record: limits for each key, coalescing, and shared slots.
 
-import { describe, expect, test } from 'vitest'
+import { RetryScheduler } from '@walrus-log/core'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Deliver, type EachOptions, Slots, type TestKit, type Topic, withTestKit } from '#actors/index.js'
 import { readAll } from '../log/fixture.js'
 
@@ -200,6 +201,31 @@ describe('slots', () => {
       ])
       await kit.until(Promise.all(consumers.map(({ done }) => done)))
       expect(calls).toEqual(['a0@0', 'b0@100', 'a1@200', 'b1@300', 'a2@400'])
+    }))
+
+  test('are kept for a record while its crash mark is committed, so that it is not blamed for a kill while it waits', () =>
+    withTestKit(async (kit) => {
+      const low = () => kit.walrus.topic<string>('l').then((topic) => topic.consumer('g', { follow: false }))
+      await topicOf(kit, ['l0'], 'l')
+      void (await low()).each(() => new Promise(() => {}), { deadLetters: 'dead' })
+      await kit.settle()
+      await kit.crash()
+
+      const { calls, deliver } = recorder(kit, 100)
+      const slots = new Slots(1)
+      const high = (await topicOf(kit, many('h', 2), 'h')).consumer('g', { follow: false })
+      high.pause()
+      const highDone = high.each(deliver, { slots, priority: 1 })
+      await kit.settle()
+      const { maybeBegin } = RetryScheduler.prototype
+      const spy = vi.spyOn(RetryScheduler.prototype, 'maybeBegin').mockImplementation(function (this: object) {
+        const commit = maybeBegin.call(this)
+        if (commit?.cursors[0].marks?.suspects?.length) high.resume()
+        return commit
+      })
+      onTestFinished(() => spy.mockRestore())
+      await kit.until(Promise.all([highDone, (await low()).each(deliver, { slots, deadLetters: 'dead' })]))
+      expect(calls).toEqual(['l0@0', 'h0@100', 'h1@200'])
     }))
 
   test('delay no close, and are passed on by a consumer that closes during its call', () =>

@@ -72,6 +72,11 @@ export class CrashGuard<Item> {
     return this.#next !== undefined
   }
 
+  /** Whether the next record has `RUNS_ALONE`, so that a crash would count against it although it has not started. */
+  get isNextMarked(): boolean {
+    return this.#next !== undefined && (this.#next.suspicion & RUNS_ALONE) !== 0
+  }
+
   /** Whether no call can start until the `running` ones have ended. */
   awaitsCalls(running: number): boolean {
     const next = this.#next

@@ -281,6 +281,11 @@ export class RetryScheduler<Item> {
     return this.#isHeldByCommit() || this.#guard?.awaitsCommit === true
   }
 
+  /** See `CrashGuard.isNextMarked`. */
+  get isNextMarked(): boolean {
+    return this.#guard?.isNextMarked === true
+  }
+
   /** Returns the next record for the handler, if any. Report its outcome with `handled`, `failed` or `deadLettered`. */
   start(): Delivery<Item> | undefined {
     if (this.#isPaused || this.running >= this.#parallel || this.#isHeldByCommit() || this.#isHeldByRate())

@@ -52,7 +52,6 @@ const STALLED_MS = 1000
  */
 export class EachRun implements Contender, SlotUser {
   readonly deliveries: RetryScheduler<LogRecord>
-  readonly priority: number
   readonly #parts: EachParts
   readonly #deliver: Deliver<unknown>
   readonly #options: FilledEachOptions
@@ -104,7 +103,6 @@ export class EachRun implements Contender, SlotUser {
     this.deliveries = new RetryScheduler({ ...rules, parallelPerKey, ratePerSecondPerKey, coalesces })
     // Several synchronous calls in one turn would count as one block.
     this.#callsPerCheck = parts.options.blockedTimeoutMs === undefined ? CALLS_PER_CLOCK_CHECK : 1
-    this.priority = options.priority ?? 0
     this.#hasRate = (ratePerSecond ?? ratePerSecondPerKey) !== undefined
     this.#deadlines = timeoutMs === undefined ? undefined : new CallDeadlines(timeoutMs)
     this.#exclusion = Exclusion.of(parts.client)
@@ -203,6 +201,11 @@ export class EachRun implements Contender, SlotUser {
 
   get running(): number {
     return this.deliveries.running
+  }
+
+  /** A marked record keeps the slot that was free when it was marked. Otherwise a kill during its wait would count against it. */
+  get priority(): number {
+    return this.deliveries.isNextMarked ? Number.POSITIVE_INFINITY : (this.#options.priority ?? 0)
   }
 
   get wantsSlot(): boolean {
