@@ -1,17 +1,17 @@
 // Adds the getters of `ReceivedRecord` in the thread of the handler. Messages carry only plain data, and the sender must not add the two as
-// keys: each value would be copied twice, and an entity's inbox would store them.
+// keys: each value would be copied twice, and an entity's inbox would store them. A prototype would be cheaper, but a record would no
+// longer be deeply equal to a plain object.
 
 import { types } from 'node:util'
+import { toUtf8 } from '@walrus-log/core'
 
 /** A subscription sends this after its records, so that they are recognized even behind a router. The handler does not receive it. */
 export const RECORDS_TAG = 'walrus:subscribed-records'
 
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-
 const KEY_TEXT = {
   configurable: true,
   get(this: { key: unknown }): string | null {
-    return types.isUint8Array(this.key) ? decoder.decode(this.key) : null
+    return types.isUint8Array(this.key) ? toUtf8(this.key) : null
   },
 }
 
