@@ -350,10 +350,13 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'Stopped at the limit. 100 found in 200 of 300 records')
     await page.getByText('Offsets that were searched').click()
     await shows(page, '0/0 to 199')
+    await button(page, 'Offset').click()
+    await shows(page, 'Sorted only the 100 rows shown here.')
     await button(page, 'Continue').click()
     await shows(page, /Complete\. 150 found in 300 of 300 records.*0\/0 to 299/s)
     const odd = Array.from({ length: 150 }, (_, index) => `0/${2 * index + 1}`)
     expect(await page.locator('tbody a.mono').allInnerTexts()).toEqual(odd)
+    expect(await page.locator('.partial').count()).toBe(0)
     expect(await button(page, 'Continue').count()).toBe(0)
   })
 

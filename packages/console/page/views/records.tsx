@@ -37,7 +37,14 @@ export const RecordLink = ({
   </a>
 )
 
-function RecordTable({ topic, records, empty }: { topic: string; records: ShownRecord[]; empty: string }): JSX.Element {
+interface RecordTableProps {
+  topic: string
+  records: ShownRecord[]
+  empty: string
+  isComplete?: boolean
+}
+
+function RecordTable({ topic, records, ...table }: RecordTableProps): JSX.Element {
   const rows = records.map((record) => [
     <RecordLink key="place" topic={topic} record={record} />,
     <Time key="time" ms={record.timestamp} />,
@@ -50,7 +57,7 @@ function RecordTable({ topic, records, empty }: { topic: string; records: ShownR
     </span>,
     size(record.bytes),
   ])
-  return <Table head={['Offset', 'Time', 'Key', '*Value', '#Size']} rows={rows} empty={empty} />
+  return <Table head={['Offset', 'Time', 'Key', '*Value', '#Size']} rows={rows} {...table} />
 }
 
 const SEARCH_FIELDS = [
@@ -232,7 +239,12 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
       </div>
       <Failure error={error ?? (value?.error === undefined ? undefined : { message: value.error })} />
       {(records.length > 0 || (!isRunning && value !== undefined)) && (
-        <RecordTable topic={input.topic} records={records} empty="None of the searched records match." />
+        <RecordTable
+          topic={input.topic}
+          records={records}
+          empty="None of the searched records match."
+          isComplete={value?.end === 'complete' && value.matches === value.records.length}
+        />
       )}
       {covered.length > 0 && (
         <details>

@@ -18,7 +18,7 @@ export type Decoder = (record: Stored) => Promise<Decoded>
 
 /** A schema registry that does not answer must not block a view. */
 const DECODE_MS = 2000
-const ERROR_LENGTH_MAX = 500
+const REASON_LENGTH_MAX = 500
 /** Starting a new read is faster than skipping this many records. */
 const SEEK_RECORDS_MIN = 256
 
@@ -48,7 +48,7 @@ export function decoderFor(decode: Decode | undefined, { name, config }: Topic<u
 }
 
 const reasonOf = (error: unknown): string =>
-  attempt(() => encodeError(error).message.slice(0, ERROR_LENGTH_MAX)) || 'decode has failed'
+  attempt(() => encodeError(error).message.slice(0, REASON_LENGTH_MAX)) || 'decode has failed'
 
 /** Formats a result of `decode`. Throws if one of its getters does. */
 export function showResult(value: unknown, lengthMax: number): Shown {
