@@ -220,3 +220,19 @@ test.each([2, 3, 8])(
     expect(owners.length).toBeGreaterThan(1)
   },
 )
+
+test.each<[string, Partial<DistantMember>]>([
+  ['is blocked', { shares: [], blockedMs: 5000 }],
+  ['is cut off', { shares: [], isCutOff: true }],
+  ['has blocked while it joined the last one', { shares: null, blockedMs: 5000 }],
+])('a new coordinator gives no partition to a member that %s', async (_what, state) => {
+  const group = new Group(2)
+  const running = await group.join(1)
+  const owned = running.told!.shares
+  // Its next heartbeat arrives only after the running member could have released a partition.
+  void group.coordinator.attend({ ...NEWCOMER, id: 2, ...state }, 2)
+  await group.pass(100)
+  const [{ assignments }] = await group.coordinator.groups('t')
+  expect(assignments!.map(({ partitions }) => partitions)).toEqual([[0, 1], []])
+  expect(running.told!.shares).toEqual(owned)
+})

@@ -37,6 +37,8 @@ export interface GroupStart {
   identity?: MemberIdentity | undefined
   /** See `ConsumerGroup.setBlocked`. */
   blockedTimeoutMs?: number | undefined
+  /** Whether the member is already blocked or cut off when it enters, as it may be after a change of the coordinator. */
+  entersBlocked?: boolean | undefined
 }
 
 /** A partition that is assigned to a member. */
@@ -169,6 +171,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     this.#assignment ??= new GroupAssignment(this.#partitions.map((each) => this.#generationOf(each)))
     this.members.set(number, member)
     this.#assignment.join(number)
+    if (member.entersBlocked) this.#assignment.pinned.add(number)
     return this.#assignment
   }
 
