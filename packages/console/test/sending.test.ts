@@ -2,6 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { type Codec, defineJournaledActor, listenConsole, type Topic, Walrus } from '../../../dist/index.js'
+import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { memoryServer } from '../../store/test/support/memory-server.js'
 import { call } from './support/http.js'
 import { openLog, valuesIn } from './support/logs.js'
 import { shared } from './support/shared.js'
@@ -190,3 +192,37 @@ describe('an edit', () => {
     expect((await storedIn(origin)).map(String)).toEqual(['{"a":', '{"a":1}'])
   })
 })
+
+test.each(['backup', 'bucket'])(
+  'a log that is restored from a %s repeats only the sends and edits that it has lost',
+  { tags: 'deep' },
+  async (source) => {
+    const [server, copiedServer, backup] = [await memoryServer(), await memoryServer(), temporaryDirectory()]
+    const send = async (url: string, id: string) =>
+      (await call(url, 'send', { topic: 't', id, value: text(`"${id}"`) })).result
+    const edit = (url: string, offset: number, value: string) =>
+      call(url, 'redriveEdited', { topic: 'dead', partition: 0, offset, value: text(`"${value}"`) })
+    await using walrus = await Walrus.open(temporaryDirectory(), { store: { ...server.store, leaseMs: 1000 } })
+    const origin = await walrus.topic<string>('t', { codec: 'json' })
+    await origin.producer().appendBatch(['a', 'b'])
+    await origin.consumer('g', { follow: false }).each(() => Promise.reject('no'), { retryMs: [], deadLetters: 'dead' })
+    await using before = await listenConsole(walrus)
+    await send(before.url, 'kept')
+    await edit(before.url, 0, 'kept A')
+    await (source === 'backup' ? walrus.backup(backup) : walrus.stored())
+    for (const [key, object] of server.objects) copiedServer.objects.set(key, object)
+    await send(before.url, 'lost')
+    await edit(before.url, 1, 'lost B')
+
+    const store = { ...copiedServer.store, leaseMs: 1000 }
+    await using restored = await (source === 'backup'
+      ? Walrus.open(backup)
+      : Walrus.open(store.url, { store, lockWaitMs: 60_000 }))
+    await using after = await listenConsole(restored)
+    expect(await send(after.url, 'kept')).toEqual({ partition: 0, offset: 2, isRepeat: true })
+    expect(await send(after.url, 'lost')).toMatchObject({ isRepeat: false })
+    expect((await edit(after.url, 0, 'second A')).error.message).toContain('not a pending dead letter')
+    expect((await edit(after.url, 1, 'second B')).result.redriven).toBe(1)
+    expect(await valuesIn(await restored.topic('t'))).toEqual(['a', 'b', 'kept', 'kept A', 'lost', 'second B'])
+  },
+)

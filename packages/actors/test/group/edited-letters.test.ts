@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import type { Topic, Walrus } from '#actors/index.js'
 import { openLog, readAll, temporaryDirectory } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
+import { codeOf, collectWarnings, FAULTY, inject, type TopicFault } from '../transaction/support.js'
 
 const logOf = sharedLog()
 
@@ -111,4 +112,56 @@ test('after kills during edits, each letter is delivered once', async () => {
   const redriven = (await readAll(await walrus.topic<number>('jobs'))).slice(values.length).map(({ value }) => value)
   expect(redriven.filter((value) => value < 0).length).toBeGreaterThanOrEqual(4)
   expect(redriven.map(Math.abs).sort((one, other) => one - other)).toEqual(values)
+})
+
+/** Tries another edit of the first letter of `jobs`. Returns how many letters that has redriven, and what the group then receives. */
+async function editAgain(directory: string) {
+  const walrus = await openLog(directory)
+  const { redriven } = await (await walrus.topic<unknown>('jobs.dead')).redrive({ offset: 0, value: 'second' })
+  return [redriven, await received(await walrus.topic('jobs'), 'g')]
+}
+
+test('a restored backup has an edit with its mark, or neither', { tags: 'deep' }, async () => {
+  const [directory, before, during, after] = [0, 1, 2, 3].map(temporaryDirectory)
+  collectWarnings()
+  const walrus = await openLog(directory, FAULTY)
+  const { origin, letters } = await failed(['a'], walrus, 'jobs')
+  await walrus.backup(before)
+  // The edit is committed, but its record cannot be appended yet.
+  inject(directory, { topic: 'jobs', call: 'write', action: 'ENOSPC' })
+  expect(await codeOf(letters.redrive({ offset: 0, value: 'first' }))).toBe('UNKNOWN_OUTCOME')
+  await walrus.backup(during)
+  inject(directory)
+  await expect.poll(() => origin.offsets()[1].next).toBe(2)
+  await walrus.backup(after)
+  expect(await editAgain(before)).toEqual([1, ['second']])
+  expect(await editAgain(during)).toEqual([0, ['first']])
+  expect(await editAgain(after)).toEqual([0, ['first']])
+})
+
+test.each<[string, Omit<TopicFault, 'action'>, unknown[]]>([
+  // The first write grants the partition of the letters.
+  ['before its commit', { topic: '__cursors', call: 'write', at: 2 }, [1, ['B', 'second']]],
+  ['between its commit and its append', { topic: 'jobs', call: 'write' }, [0, ['B', 'first']]],
+  ['after its append', { topic: 'jobs', call: 'after write' }, [0, ['B', 'first']]],
+])('an edit that is killed %s takes effect whole or not at all', { tags: 'deep' }, async (_when, fault, expected) => {
+  const directory = temporaryDirectory()
+  const first = await openLog(directory)
+  await failed(['a', 'b'], first, 'jobs')
+  await first.close()
+  // A log's first transaction has additional writes, so the fault begins after an edit of the other letter.
+  const program = `const { Walrus } = await import(${JSON.stringify(new URL('../../dist/index.js', import.meta.url))})
+    const letters = await (await Walrus.open(process.argv[1], ${JSON.stringify(FAULTY)})).topic('jobs.dead')
+    await letters.redrive({ offset: 1, value: 'B' })
+    await new Promise((resolve) => process.once('message', resolve).send('edited'))
+    await letters.redrive({ offset: 0, value: 'first' })`
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program, directory], {
+    stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+  })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  await once(child, 'message')
+  inject(directory, { ...fault, action: 'kill' })
+  child.send('edit')
+  expect(await once(child, 'close')).toEqual([null, 'SIGKILL'])
+  expect(await editAgain(directory)).toEqual(expected)
 })
