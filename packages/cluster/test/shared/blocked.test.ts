@@ -1,10 +1,14 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { hostname } from 'node:os'
+import path from 'node:path'
+import type { Walrus } from '@walrus-log/actors'
+import { lockHolder } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
+import { FAULTY, inject, untilHit } from '../../../actors/test/transaction/support.js'
 import type { Account } from '../face/actors.js'
 import { blockHost } from '../face/blocked.js'
-import { programUrl } from '../face/hosts.js'
+import { appendNumbers, numbers, programUrl, valuesOf } from '../face/hosts.js'
 import { until } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { kill, openShared } from './sharers.js'
@@ -63,3 +67,69 @@ test('a consumer in a worker keeps its partitions, and gets no others, while the
   const shares = await blockHost(await openShared(directory), ['shared', directory], isMoved)
   expect(shares).toEqual({ other: 6, main: 0, worker: 3 })
 })
+
+/** The stage that `blocked-stage.js` runs too. */
+async function stageOf(walrus: Walrus) {
+  const [jobs, done] = await Promise.all(['jobs', 'done'].map((name) => walrus.topic<number>(name, { codec: 'json' })))
+  const blocker = async () => (await jobs.describeGroup('g')).members.find(({ name }) => name === 'blocker')
+  /** Joins the group, and leaves it once the output has `count` records. */
+  const runTo = async (count: number): Promise<void> => {
+    await using consumer = jobs.consumer('g')
+    void consumer.transform(({ value }, tx) => tx.append(done, value))
+    await until('the output is complete', async () => (await valuesOf(done)).length >= count)
+  }
+  return { walrus, jobs, done, blocker, runTo }
+}
+
+function startStage(directory: string) {
+  const child = fork(new URL('./blocked-stage.js', import.meta.url), [directory], {
+    execArgv: [],
+    stdio: ['pipe', 'inherit', 'inherit', 'ipc'],
+  })
+  onTestFinished(() => kill(child))
+  return child
+}
+
+test('a member whose thread blocks while it joins is marked, and loses its partition', { tags: 'deep' }, async () => {
+  const directory = temporaryDirectory()
+  const { jobs, done, blocker, runTo } = await stageOf(await openShared(directory, FAULTY))
+  await appendNumbers(jobs, 0, 3)
+  // A join is answered only after its grant is written.
+  inject(directory, { topic: '__cursors', call: 'write', action: 'hold' })
+  const child = startStage(directory)
+  await untilHit(directory)
+  child.send('block')
+  await once(child, 'message')
+  inject(directory)
+  await until('it is marked', async () => (await blocker())?.blockedMs !== undefined)
+  expect(await blocker()).toMatchObject({ partitions: [0] })
+  await runTo(3)
+  expect(await valuesOf(done)).toEqual(numbers(0, 3))
+})
+
+test.each(['before', 'after'])(
+  'a blocked process takes over the log %s it loses its partition, and the log and its backup have each result once',
+  { tags: 'deep' },
+  async (when) => {
+    const [directory, backup] = [temporaryDirectory(), temporaryDirectory()]
+    const first = await stageOf(await openShared(directory))
+    await appendNumbers(first.jobs, 0, 6)
+    const child = startStage(directory)
+    await once(child, 'message')
+    if (when === 'after') await first.runTo(6)
+    await first.walrus.close()
+    await until('it is the owner', async () => lockHolder(path.join(directory, 'default')) === child.pid)
+    const { walrus, jobs, done, blocker, runTo } = await stageOf(await openShared(directory))
+    await appendNumbers(jobs, 6, 7)
+    await walrus.backup(backup)
+    await runTo(7)
+    expect(await blocker()).toMatchObject({ partitions: [], blockedMs: expect.any(Number) })
+    child.stdin!.end()
+    await appendNumbers(jobs, 7, 8)
+    await until('it handles the next record', async () => (await valuesOf(done)).includes(7))
+    expect(await valuesOf(done)).toEqual(numbers(0, 8))
+    const restored = await stageOf(await openShared(backup))
+    await restored.runTo(7)
+    expect(await valuesOf(restored.done)).toEqual(numbers(0, 7))
+  },
+)
