@@ -131,3 +131,27 @@ test('a topic whose files are lost on two nodes is rescued from the third withou
   for (const value of ['one', 'two', 'three']) expect(await ask('GET trips')).toBe(`OK ${value}`)
   await world.until('all replicas have caught up', () => world.settled('the status', isClusterHealthy(world)))
 })
+
+test.each([1, 2, 3, 6])(
+  'a rescue right after that of the cursors waits for their coordinator (seed %i)',
+  async (seed) => {
+    const { world, ask, fill, partition, rescue } = await begin(3, seed)
+    await fill('one', 'two')
+    expect(await ask('GET trips')).toBe('OK one')
+    await world.pass(2000)
+    const leaders = [(await partition()).holder, (await partition('__cursors')).holder]
+    const survivor = world.nodes.find(({ id }) => !leaders.includes(id))
+    const damaged = world.nodes.filter((node) => node !== survivor)
+    for (const node of damaged) {
+      world.kill(node, false)
+      for (const name of ['trips', '__cursors', '.partitions'])
+        node.disk.calmly(() => node.disk.removeTree(`/data/node-${node.id}/${name}`))
+    }
+    for (const node of damaged) world.start(node)
+    await world.pass(20_000)
+    await rescue('__cursors', (await rescue('__cursors', null)).end)
+    await rescue('trips', 2)
+    await fill('three')
+    for (const value of ['two', 'three']) expect(await ask('GET trips')).toBe(`OK ${value}`)
+  },
+)

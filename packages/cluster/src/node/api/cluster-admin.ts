@@ -12,7 +12,7 @@ import type { PartDependencies } from '../part.js'
 import type { ReadApi } from './reads.js'
 import { type RescueOptions, rescue } from './rescue.js'
 
-/** How often, and for how long, a removal checks whether the node's replicas are still needed. */
+/** How often, and for how long, a removal or a rescue checks whether it can proceed. */
 const POLL_MS = 100
 const WAIT_MS = 8000
 
@@ -36,7 +36,7 @@ export class ClusterAdminApi {
     undoDrain: (node: number) => this.#undoDrain(node),
     remove: (node: number) => this.#remove(node),
     rescue: (topic: string, partition: number, loseFrom: number | null) =>
-      rescue(this.#options, topic, partition, loseFrom),
+      this.#retry(() => rescue(this.#options, topic, partition, loseFrom)),
   }
 
   async #status(): Promise<ClusterStatus> {
@@ -110,14 +110,21 @@ export class ClusterAdminApi {
 
   /** Removes the node from the cluster. Its replicas are then recreated on other nodes. */
   async #remove(node: number): Promise<null> {
-    const { machine, catalog, metadata } = this.#options
-    for (const beganMs = machine.nowMs(); ; await pause(machine, POLL_MS)) {
+    const { catalog, metadata } = this.#options
+    return this.#retry(async () => {
       await metadata.refresh()
       // The node may already be removed, because a caller retries if it gets no answer.
-      if (catalog.isRemoved(node)) return null
+      if (!catalog.isRemoved(node)) await this.#tryRemove(node)
+      return null
+    })
+  }
+
+  /** Repeats an attempt that rejects with `ASK_TIMEOUT`, as it does while a leader or the group coordinator changes. */
+  async #retry<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    const { machine } = this.#options
+    for (const beganMs = machine.nowMs(); ; await pause(machine, POLL_MS)) {
       try {
-        await this.#tryRemove(node)
-        return null
+        return await attempt()
       } catch (error) {
         if (systemErrorCode(error) !== 'ASK_TIMEOUT' || machine.nowMs() - beganMs > WAIT_MS) throw error
       }

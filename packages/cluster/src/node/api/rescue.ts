@@ -129,11 +129,15 @@ const intactReplicas = ({ copies, first }: Lease, statuses: ReadonlyMap<number, 
   copies.filter((copy) => (statuses.get(copy)?.end ?? -1) >= first)
 
 async function requireCursors(lease: Lease, options: RescueOptions): Promise<void> {
-  const intact = intactReplicas(lease, await statusesOf(CURSORS_PARTITION, lease, options))
-  if (isMajoritySilent(lease.copies, intact.length))
-    throw refused(
-      `${CURSOR_TOPIC}, which stores the cursors of GET and of consumer groups, is stuck too; rescue that first`,
-    )
+  const statuses = await statusesOf(CURSORS_PARTITION, lease, options)
+  const intact = intactReplicas(lease, statuses)
+  if (!isMajoritySilent(lease.copies, intact.length)) return
+  const what = `${CURSOR_TOPIC}, which stores the cursors of GET and of consumer groups,`
+  // Just after their own rescue, the replicas may not know the newest lease yet.
+  const late = lease.copies.filter((copy) => options.peers.isAlive(copy) && !statuses.has(copy))
+  if (isMajoritySilent(lease.copies, intact.length + late.length))
+    throw refused(`${what} is stuck too; rescue that first`)
+  throw new WalrusError('ASK_TIMEOUT', `${what} does not answer yet; retry, or rescue that first`)
 }
 
 const refused = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
