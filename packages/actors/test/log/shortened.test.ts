@@ -245,5 +245,5 @@ test('invalid positions are refused', async () => {
   const invalid = [['3'], ['0:3:abc'], ['0:3:abc:a-5'], [''], [3], 'text', [...positions, ...positions]]
   for (const given of invalid)
     await expectRefusal(() => orders.read({ positions: given as string[] }), 'INVALID_ARGUMENT', { field: 'positions' })
-  await expectRefusal(() => orders.read({ positions, from: 'end' }), 'INVALID_ARGUMENT', { field: 'positions' })
+  await expectRefusal(() => orders.read({ positions, from: 1 }), 'INVALID_ARGUMENT', { field: 'positions' })
 })
