@@ -62,8 +62,9 @@ describe("the README's benchmark excerpt", () => {
     const twice = withReadmePart(once, 'second')
     expect(once).toContain('\n\nfirst\n\n')
     expect(twice).toBe(once.replace('\n\nfirst\n\n', '\n\nsecond\n\n'))
-    expect(twice.startsWith(readme.slice(0, 1000))).toBe(true)
-    expect(twice.endsWith(readme.slice(-1000))).toBe(true)
+    const outside = (text: string) => text.split(/<!-- benchmarks: written.*<!-- benchmarks: end -->/s)
+    expect(outside(readme)).toHaveLength(2)
+    expect(outside(twice)).toEqual(outside(readme))
   })
 
   it('leaves the README unchanged if the markers are missing or nothing was measured', () => {
