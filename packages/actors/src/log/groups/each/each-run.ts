@@ -82,7 +82,7 @@ export class EachRun implements Contender, SlotUser {
   /** Whether the last read used known ends, which other processes may have advanced. */
   #hasStaleEnds = false
   #isCommitting = false
-  /** Set from `STALLED_MS` into a commit until one succeeds. */
+  /** Set once a commit has failed or taken `STALLED_MS`, until one succeeds. */
   #isStalled = false
   #isYielding = false
   #calls = 0
@@ -486,6 +486,7 @@ export class EachRun implements Contender, SlotUser {
       await this.#parts.session.commitNext()
       this.#isStalled = false
     } catch (error) {
+      this.#isStalled = true
       if (this.#isFatal(error)) this.#failure ??= { error }
     }
     stall?.cancel()
