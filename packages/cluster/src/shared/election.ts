@@ -31,6 +31,8 @@ export interface OwnerLink {
   readonly calls: Calls<OwnerCalls>
   readonly channel: Channel
   readonly pid: number
+  /** The version of the protocol that both sides speak. */
+  readonly version: number
   /** Whether this process is the owner. */
   readonly isOwn: boolean
 }
@@ -147,7 +149,7 @@ export class Election {
     return new Promise((resolve, reject) => {
       const welcome = (answer: Welcome): void => {
         if (!('version' in answer)) return reject(incompatible(answer.pid, answer.versions))
-        this.link = { calls, channel, pid: answer.pid, isOwn }
+        this.link = { calls, channel, pid: answer.pid, version: answer.version, isOwn }
         onChanged()
       }
       const receive = (message: unknown): void => {

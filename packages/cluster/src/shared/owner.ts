@@ -121,7 +121,7 @@ export class Owner implements SessionOwner {
         channel.send({ versions: VERSIONS, pid } satisfies Welcome)
         return channel.close()
       }
-      session = new OwnerSession(this, channel, greeting, isOwn)
+      session = new OwnerSession(this, channel, greeting, version, isOwn)
       this.#channels.set(channel, session)
       if (isOwn) this.#own = session
       channel.send({ version, pid } satisfies Welcome)

@@ -14,7 +14,7 @@ import type { GroupAnswer, GroupChange, GroupCursors, GroupQuestion, MemberAnswe
 
 export type SharedLogVersions = readonly [min: number, max: number]
 
-export const VERSIONS: SharedLogVersions = [1, 1]
+export const VERSIONS: SharedLogVersions = [1, 2]
 
 /** The limit on a connection's first frame. It has room for the ids of all members that a coordinator admits. */
 export const GREETING_BYTES_MAX = 128 * 1024

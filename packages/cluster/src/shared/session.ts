@@ -30,6 +30,8 @@ const EARLY = ['ping', 'news', 'prefer']
  */
 export class OwnerSession {
   isPreferred: boolean
+  /** The version of the protocol that both sides speak. */
+  readonly version: number
   readonly #owner: SessionOwner
   readonly #channel: Channel
   readonly #isOwn: boolean
@@ -42,7 +44,8 @@ export class OwnerSession {
   #hasStateChanged = true
   #wake: (() => void) | undefined
 
-  constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, isOwn: boolean) {
+  constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, version: number, isOwn: boolean) {
+    this.version = version
     this.isPreferred = greeting.isPreferred
     this.#owner = owner
     this.#channel = channel
