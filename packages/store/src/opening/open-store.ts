@@ -2,6 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { OpenStore, StoreRequest } from '@walrus-log/actors'
+import type { startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { assert, processWarning } from '@walrus-log/core'
 import { ColdReads } from '../cold/index.js'
 import { innerFileSystem } from '../cold/inner-file-system.js'
@@ -15,14 +16,19 @@ import { StoreThread } from './thread-client.js'
 /** Throws `INVALID_ARGUMENT`. */
 export const checkStoreOption = (store: unknown): void => void storeSettings(store)
 
-export async function openStore(request: StoreRequest): Promise<OpenStore | undefined> {
+/** A simulation passes its own `starter`. */
+export async function openStore(request: StoreRequest, starter?: typeof startThread): Promise<OpenStore | undefined> {
   const { store, directory, namespace, fileSystem, newLink, isScratch, lockWaitMs } = request
   if (newLink === undefined ? !isScratch : store === undefined) return openLocal(request)
   const given = storeSettings(store)
   const settings = inNamespace(given, namespace)
   const place = placeOf(given, namespace)
   const missingChannel = `walrus-missing-${randomUUID()}`
-  const thread = new StoreThread({ settings, place, directory, fileSystem, lockWaitMs, missingChannel }, request)
+  const thread = new StoreThread(
+    { settings, place, directory, fileSystem, lockWaitMs, missingChannel },
+    request,
+    starter,
+  )
   const stopServing = serveCredentials(settings, store)
   try {
     await thread.ask('open')

@@ -54,6 +54,7 @@ interface Incarnation {
 export class StoreThread {
   readonly #start: Start
   readonly #listener: ThreadListener
+  readonly #startThread: typeof startThread
   readonly #signals = new Int32Array(new SharedArrayBuffer(SIGNAL_COUNT * Int32Array.BYTES_PER_ELEMENT))
   /** Aborted once no more threads will be started. Calls then reject with its reason. */
   readonly #ending = new AbortController()
@@ -70,7 +71,8 @@ export class StoreThread {
   #failure: Error | undefined
   #retry: { error: Error; atMs: number } | undefined
 
-  constructor(start: Start, listener: ThreadListener) {
+  constructor(start: Start, listener: ThreadListener, starter = startThread) {
+    this.#startThread = starter
     this.#start = start
     this.#listener = listener
     this.#current = this.#spawn(false)
@@ -158,7 +160,7 @@ export class StoreThread {
     const link = this.#listener.newLink?.()
     let thread: StartedThread
     try {
-      thread = startThread(new URL('./store-thread.js', import.meta.url), {
+      thread = this.#startThread(new URL('./store-thread.js', import.meta.url), {
         name: 'walrus-store',
         data: { ...this.#start, link, isRestart, signals: this.#signals } satisfies StoreThreadData,
         transferList: link === undefined ? [] : [link.port],
