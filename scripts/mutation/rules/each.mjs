@@ -23,11 +23,20 @@ export const EACH_RULES = [
   ]),
   guard('dead-lettered if the process', 'a single crash does not dead-letter a record', [
     GUARD,
-    'else if («delivery.hasCrashed»)',
+    'suspect(delivery, «delivery.level» + MARKED)',
+    '2',
+  ]),
+  guard('only record that is dead-lettered', 'the first calls after a crash are marked', [
+    GUARD,
+    'if (delivery.level > 0 || «!watch?.isMarking» ||',
     'true',
   ]),
   guard('later calls complete', 'a watch lasts until its calls have finished', [GUARD, '«watch.running > 0»', 'false']),
-  guard('an outage', 'losing a partition does not count as a crash', [GUARD, 'if («wasLost»)', 'false']),
+  guard('an outage', 'losing a partition does not count as a crash', [
+    GUARD,
+    'if («this.#lost.delete(open.partition)»)',
+    'false',
+  ]),
   guard('accumulates no credit', 'idle time does not allow a burst', [
     'cursor/rate-limit',
     'this.#sinceMs = «nowMs»',

@@ -207,9 +207,11 @@ describe('slots', () => {
     withTestKit(async (kit) => {
       const low = () => kit.walrus.topic<string>('l').then((topic) => topic.consumer('g', { follow: false }))
       await topicOf(kit, ['l0'], 'l')
-      void (await low()).each(() => new Promise(() => {}), { deadLetters: 'dead' })
-      await kit.settle()
-      await kit.crash()
+      for (let kills = 0; kills < 2; kills++) {
+        void (await low()).each(() => new Promise(() => {}), { deadLetters: 'dead' })
+        await kit.settle()
+        await kit.crash()
+      }
 
       const { calls, deliver } = recorder(kit, 100)
       const slots = new Slots(1)

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { type DeadLetter, type LogRecord, type TestKit, withTestKit } from '#actors/index.js'
 import { openLog, readAll, startProcess, temporaryDirectory } from '../log/fixture.js'
 
@@ -10,11 +10,11 @@ test('a record that crashes a real process becomes a dead letter, and the adjace
   await producer.appendBatch(['a', 'b', 'bad', 'c', 'd', 'e', 'f', 'g', 'h', 'i'])
   await filling.close()
   const finished: boolean[] = []
-  for (const how of ['exit', 'kill', 'exit', 'kill']) {
+  for (const how of ['exit', 'kill', 'exit', 'kill', 'exit']) {
     const [code] = await once(startProcess('each-crash', { directory, how }), 'close')
     finished.push(code === 0)
   }
-  expect(finished).toEqual([false, false, false, true])
+  expect(finished).toEqual([false, false, false, false, true])
   const walrus = await openLog(directory)
   expect(await readAll(await walrus.topic('dead'))).toMatchObject([
     {
@@ -60,7 +60,7 @@ test('a record that crashes the process gets all its retries, with their delays'
   withTestKit(async (kit) => {
     const startMs = Date.now()
     const result = await runUntilDone(kit, { t: ['a', 'bad', 'b'] }, [60_000, 60_000])
-    expect(result).toEqual({ crashes: 5, letters: ['bad#3'], handled: ['a', 'b'] })
+    expect(result).toEqual({ crashes: 6, letters: ['bad#3'], handled: ['a', 'b'] })
     expect(Date.now() - startMs).toBeGreaterThan(120_000)
   }))
 
@@ -80,7 +80,7 @@ test.each([
       const topicOf = (name: string) => kit.walrus.topic<string>(name, { codec: 'utf8' })
       await (await topicOf('t')).producer().append('suspect')
       await (await topicOf('other')).producer().appendBatch(['x', 'y'])
-      for (let kills = 0; kills < 2; kills++) {
+      for (let kills = 0; kills < 3; kills++) {
         void (await topicOf('t')).consumer('g').each(() => new Promise(() => {}), { deadLetters: 'dead' })
         await kit.settle()
         await kit.crash()
@@ -98,3 +98,24 @@ test.each([
       expect(calls).toEqual(expected)
     }),
 )
+
+test('one kill leaves all slots in use; after a second, a warning and the listing name each record that runs alone', () =>
+  withTestKit(async (kit) => {
+    const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warnings.mockRestore())
+    const topic = () => kit.walrus.topic<string>('t', { codec: 'utf8' })
+    await (await topic()).appendBatch(['a', 'b', 'c', 'd', 'e'])
+    const runUntilKilled = async () => {
+      void (await topic()).consumer('g').each(() => new Promise(() => {}), { parallel: 3, deadLetters: 'dead' })
+      await kit.settle()
+      const listed = await (await topic()).inFlight('g')
+      await kit.crash()
+      return listed.map(({ isAlone }) => isAlone)
+    }
+    for (let kills = 0; kills < 2; kills++) expect(await runUntilKilled()).toEqual([undefined, undefined, undefined])
+    expect(warnings).not.toHaveBeenCalled()
+    expect(await runUntilKilled()).toEqual([true])
+    expect(warnings.mock.calls).toEqual([
+      [expect.stringContaining('offset 0 of partition 0 of t (group "g") runs alone'), { code: 'WALRUS_SUSPECT' }],
+    ])
+  }))

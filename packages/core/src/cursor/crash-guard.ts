@@ -1,13 +1,13 @@
 // Finds the record that crashes a consumer's process. As long as nothing crashes, this needs no commit per record.
 
-import { type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
-import { type Delivery, INTERRUPTED, type OpenRecords } from './open-records.js'
+import { type CursorMarks, RAN_ALONE } from './marks.js'
+import { type Delivery, MARKED, type OpenRecords } from './open-records.js'
 import type { ReadyRecords } from './ready-queues.js'
 
 /** Tracks the first handler calls in a newly assigned partition. Any record that crashed the previous owner is likely among them. */
 interface Watch {
-  /** Whether the calls run one at a time. */
-  isIsolating: boolean
+  /** Whether each of the calls is marked before it starts. */
+  isMarking: boolean
   startsLeft: number
   /** How many watched calls are running, and the highest call number among them. */
   running: number
@@ -15,30 +15,33 @@ interface Watch {
 }
 
 /**
- * A crash leaves no trace, so a partition's owner marks the cursor before it makes a risky call. Pure.
+ * A crash leaves no trace, so before a risky call, a partition's owner commits what a crash would show: it *marks* the record with the next
+ * level of suspicion. The end of the call clears the suspicion. Pure.
  *
- *   cursor at assignment                         the new owner
- *   no marks                                     commits `isWatched`, runs at full speed, and clears it after the first calls
- *   `isWatched`                                  runs the first calls alone, each after committing its `RUNS_ALONE`
- *   `RUNS_ALONE` for a record                    runs that record alone again, without counting a failure
- *   `RUNS_ALONE` and `HAS_CRASHED` for a record  reports a failed attempt to the caller, which retries or dead-letters it
+ *   cursor at assignment   the new owner
+ *   no marks               commits `isWatched`, runs at full speed, and clears it after the first calls
+ *   `isWatched`            runs the first calls together, each marked `RAN_WITH_OTHERS`
+ *   `RAN_WITH_OTHERS`      runs that record alone, marked `RAN_ALONE`
+ *   `RAN_ALONE`            runs that record alone again, marked `RAN_ALONE_TWICE`, while the thread's other consumers wait
+ *   `RAN_ALONE_TWICE`      reports a failed attempt to the caller, which retries or dead-letters it
  *
- * So a single kill costs nothing, and a record is blamed only for two consecutive crashes during which nothing else ran.
+ * So after a single kill nothing runs alone, and a record is blamed only for two consecutive crashes during which nothing else ran.
  *
  * Invariants:
  *
- *   a call with `RUNS_ALONE` starts only after that mark is durable, and while no other call is running
- *   no other call starts until its outcome is durable
+ *   a marked call starts only after its mark is durable
+ *   a record whose `level` is above 0 starts only while no other call is running, and no other call starts until its outcome is durable
+ *   only the last record of `#next` can have a `level` above 0
  */
 export class CrashGuard<Item> {
   readonly #watchedCalls: number
   readonly #watches = new Map<OpenRecords<Item>, Watch>()
   /** Partitions that this consumer lost while it was still running. The marks that it left in their cursors do not indicate a crash. */
   readonly #lost = new Set<number>()
-  /** A record that was taken from the queues, and starts before any other. */
-  #next: Delivery<Item> | undefined
+  /** Records that were taken from the queues, and start before any other. */
+  readonly #next: Delivery<Item>[] = []
   #alone: Delivery<Item> | undefined
-  /** The partition in which a mark was removed in memory, but may still be in the durable cursor. */
+  /** The partition in which the mark of a record that runs alone was removed in memory, but may still be in the durable cursor. */
   #unmarked: OpenRecords<Item> | undefined
   /** See `suspect`. */
   #suspect: Delivery<Item> | undefined
@@ -50,43 +53,36 @@ export class CrashGuard<Item> {
   }
 
   assign(open: OpenRecords<Item>, marks: CursorMarks | undefined): void {
-    const wasLost = this.#lost.delete(open.partition)
     open.restoreSuspicions(marks)
-    let isIsolating = open.isWatched
-    let isInterrupted = false
-    for (const delivery of open.suspects()) {
-      if ((delivery.suspicion & RUNS_ALONE) === 0) continue
-      isIsolating = false
-      if (wasLost) unmark(delivery)
-      else if (delivery.hasCrashed) {
-        delivery.suspicion |= INTERRUPTED
-        isInterrupted = true
-      } else open.suspect(delivery, HAS_CRASHED)
-    }
-    // Run calls one at a time, or a second bad record could crash every owner before the first bad record is reported.
-    isIsolating ||= isInterrupted
-    this.#watches.set(open, { isIsolating, startsLeft: this.#watchedCalls, running: 0, numberMax: 0 })
+    if (this.#lost.delete(open.partition))
+      for (const delivery of open.suspects()) open.suspect(delivery, delivery.level - 1)
+    this.#watches.set(open, { isMarking: open.isWatched, startsLeft: this.#watchedCalls, running: 0, numberMax: 0 })
   }
 
-  get hasNext(): boolean {
-    return this.#next !== undefined
+  /** How many records were taken from the queues, and have not started. */
+  get taken(): number {
+    return this.#next.length
   }
 
-  /** Whether the next record has `RUNS_ALONE`, so that a crash would count against it although it has not started. */
+  /** The record that is running alone, or that will as soon as the running calls have ended. */
+  get alone(): Delivery<Item> | undefined {
+    const [next] = this.#next
+    return next !== undefined && next.level > 0 ? next : this.#alone
+  }
+
+  /** Whether the next record is marked to run alone, so that a crash would count against it although it has not started. */
   get isNextMarked(): boolean {
-    return this.#next !== undefined && (this.#next.suspicion & RUNS_ALONE) !== 0
+    return this.#next.length > 0 && this.#next[0].level > 0 && this.#next[0].isMarked
   }
 
   /** Whether no call can start until the `running` ones have ended. */
   awaitsCalls(running: number): boolean {
-    const next = this.#next
-    if (next === undefined || running === 0) return this.#alone !== undefined
-    return next.suspicion !== 0 || this.#watches.get(next.of)?.isIsolating === true
+    return running > 0 && this.alone !== undefined
   }
 
   /** Whether calls are blocked until the next commit. */
   get awaitsCommit(): boolean {
-    return this.#unmarked !== undefined || this.#next?.of.isSettled === false
+    return this.#unmarked !== undefined || (this.#next.length > 0 && !this.#next[0].of.isSettled)
   }
 
   /**
@@ -101,19 +97,21 @@ export class CrashGuard<Item> {
     if (suspect === this.#suspect) this.#isAdmitted = true
   }
 
-  /** Returns the record to start as call `number`, if any. `running` is the number of calls in progress. */
-  take(ready: ReadyRecords<Item>, running: number, number: number): Delivery<Item> | undefined {
+  /** Returns the record to start as call `number`, if any. `running` calls are in progress, and `parallel` may be. */
+  take(ready: ReadyRecords<Item>, running: number, parallel: number, number: number): Delivery<Item> | undefined {
     if (this.#alone !== undefined || this.#unmarked !== undefined) return undefined
-    const delivery = this.#next ?? ready.take()
-    if (delivery === undefined) return undefined
-    const watch = this.#watches.size > 0 ? this.#watches.get(delivery.of) : undefined
-    if (watch === undefined && delivery.suspicion === 0 && this.#next === undefined) return delivery
-    this.#next = delivery
+    if (this.#next.length === 0) {
+      const first = ready.take()
+      if (first === undefined || (first.suspicion === 0 && this.#watchOf(first) === undefined)) return first
+      this.#takeAhead(first, ready, parallel - running)
+    }
+    const [delivery] = this.#next
+    const watch = this.#watchOf(delivery)
     if (watch !== undefined && !delivery.of.isWatched) this.#beginWatches()
-    const isAlone = delivery.suspicion !== 0 || watch?.isIsolating === true
-    if (isAlone && (running > 0 || !this.#maybeMark(delivery))) return undefined
+    const isAlone = delivery.level > 0
+    if (isAlone && (running > 0 || !this.#maybeMarkAlone(delivery))) return undefined
     if (!delivery.of.isSettled) return undefined
-    this.#next = undefined
+    this.#next.shift()
     if (isAlone) this.#alone = delivery
     if (watch !== undefined && watch.startsLeft > 0) {
       watch.startsLeft--
@@ -123,32 +121,49 @@ export class CrashGuard<Item> {
     return delivery
   }
 
+  #watchOf({ of }: Delivery<Item>): Watch | undefined {
+    return this.#watches.size > 0 ? this.#watches.get(of) : undefined
+  }
+
+  /** Takes and marks a record for each of the `free` slots, so that one commit covers them all. Stops at one that needs no such mark. */
+  #takeAhead(first: Delivery<Item>, ready: ReadyRecords<Item>, free: number): void {
+    for (let delivery: typeof first | undefined = first; delivery !== undefined; delivery = ready.take()) {
+      this.#next.push(delivery)
+      const watch = this.#watchOf(delivery)
+      if (delivery.level > 0 || !watch?.isMarking || watch.startsLeft === 0) return
+      delivery.of.suspect(delivery, MARKED)
+      if (this.#next.length === free) return
+    }
+  }
+
   /** Marks all partitions that have records as watched, so that one commit covers them all. */
   #beginWatches(): void {
     for (const open of this.#watches.keys()) if (open.loaded > 0) open.watch(true)
   }
 
-  /** Sets `RUNS_ALONE` unless the record still awaits `admit`. Returns whether it is set. */
-  #maybeMark(delivery: Delivery<Item>): boolean {
-    if ((delivery.suspicion & RUNS_ALONE) !== 0) return true
-    if (delivery.hasCrashed) this.#suspect = delivery
-    if (delivery.hasCrashed && !this.#isAdmitted) return false
-    delivery.of.suspect(delivery, delivery.suspicion | RUNS_ALONE)
+  /** Returns false if the record still awaits `admit`. An interrupted record needs no mark, because its handler is not called. */
+  #maybeMarkAlone(delivery: Delivery<Item>): boolean {
+    if (delivery.isMarked || delivery.isInterrupted) return true
+    if (delivery.level === RAN_ALONE) this.#suspect = delivery
+    if (delivery.level === RAN_ALONE && !this.#isAdmitted) return false
+    delivery.of.suspect(delivery, delivery.level + MARKED)
     return true
   }
 
-  /** Call after the attempt's outcome has been recorded in its partition. */
-  ended(delivery: Delivery<Item>): void {
-    const { of: open, isInterrupted } = delivery
+  /** Call after the attempt's outcome has been recorded in its partition. Without `hasOutcome`, the record keeps its level. */
+  ended(delivery: Delivery<Item>, hasOutcome = true): void {
+    const { of: open } = delivery
+    if (!hasOutcome) unmark(delivery)
+    else if (delivery === this.#alone) open.suspect(delivery, delivery.isInterrupted ? RAN_ALONE : 0)
+    // The commit of the outcome removes the mark, and no call has to wait for that.
+    else delivery.suspicion = 0
     if (delivery === this.#alone) {
-      open.suspect(delivery, isInterrupted ? HAS_CRASHED : 0)
       this.#alone = undefined
       this.#unmarked = open
     }
-    const watch = this.#watches.size > 0 ? this.#watches.get(open) : undefined
+    const watch = this.#watchOf(delivery)
     if (watch === undefined) return
     if (delivery.number <= watch.numberMax) watch.running--
-    if (isInterrupted) Object.assign(watch, { isIsolating: false, startsLeft: this.#watchedCalls })
     if (open.count > 0 && (watch.startsLeft > 0 || watch.running > 0)) return
     this.#watches.delete(open)
     open.watch(false)
@@ -159,30 +174,28 @@ export class CrashGuard<Item> {
     if (this.#unmarked?.isSettled) this.#endAlone()
   }
 
-  /** Unmarks and returns the record that was to start next. With `open`, does so only if the record is in that partition. */
-  takeBack(open?: OpenRecords<Item>): Delivery<Item> | undefined {
-    const next = this.#next
-    if (next === undefined || (open !== undefined && next.of !== open)) return undefined
-    this.#next = undefined
-    unmark(next)
+  /** Unmarks and returns the records that were to start next. With `open`, does so only if one of them is in that partition. */
+  takeBack(open?: OpenRecords<Item>): Delivery<Item>[] {
+    if (!this.#next.some(({ of }) => open === undefined || of === open)) return []
+    const unmarked = this.isNextMarked ? this.#next[0].of : undefined
     this.#endAlone()
-    if (!next.of.isSettled) this.#unmarked = next.of
-    return next
+    this.#unmarked = unmarked
+    for (const delivery of this.#next) unmark(delivery)
+    return this.#next.splice(0)
   }
 
-  /** Clears the marks for the final commit before an orderly release. If calls were running one at a time, `isWatched` stays set. */
+  /** Clears the marks for the final commit before an orderly release. If the first calls were being marked, `isWatched` stays set. */
   release(open: OpenRecords<Item>): void {
     for (const delivery of open.suspects()) unmark(delivery)
-    if (this.#watches.get(open)?.isIsolating === false) open.watch(false)
+    if (this.#watches.get(open)?.isMarking === false) open.watch(false)
     this.#watches.delete(open)
   }
 
   /** Call when the partition has been given to another member. */
   revoke(open: OpenRecords<Item>): void {
-    if (this.#alone?.of === open || this.#unmarked === open) {
-      this.#lost.add(open.partition)
-      this.#endAlone()
-    }
+    const wasAlone = this.#alone?.of === open || this.#unmarked === open
+    if (wasAlone || [...open.suspects()].some(({ isMarked }) => isMarked)) this.#lost.add(open.partition)
+    if (wasAlone) this.#endAlone()
     this.#watches.delete(open)
   }
 
@@ -194,7 +207,6 @@ export class CrashGuard<Item> {
   }
 }
 
-/** Clears `RUNS_ALONE`, unless a crashed owner left the mark and the crash has not been reported yet. */
 function unmark<Item>(delivery: Delivery<Item>): void {
-  if (!delivery.isInterrupted) delivery.of.suspect(delivery, delivery.suspicion & ~RUNS_ALONE)
+  delivery.of.suspect(delivery, delivery.level)
 }

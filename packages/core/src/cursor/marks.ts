@@ -16,16 +16,18 @@ export interface CursorMarks {
   failed: number
   /** The total number of records sent to the dead-letter topic. */
   dead: number
-  /** Pairs `offset, suspicion`, where the suspicion combines the flags `RUNS_ALONE` and `HAS_CRASHED`. See `CrashGuard`. */
+  /** Pairs `offset, code` for the records that are suspected of a crash. See `CrashGuard`. */
   suspects?: number[] | undefined
   /** Set until the partition's owner has finished its first few handler calls. See `CrashGuard`. */
   isWatched?: boolean | undefined
 }
 
-/** Flag: the handler is running for this record, and for no other record. */
-export const RUNS_ALONE = 1
-/** Flag: the last attempt to handle this record crashed the process while no other handler call was running. */
-export const HAS_CRASHED = 2
+/** The levels of suspicion. Each says what the record was doing when its process ended. */
+export const RAN_WITH_OTHERS = 1
+export const RAN_ALONE = 2
+export const RAN_ALONE_TWICE = 3
+/** The stored code of each level. Earlier releases refuse other codes, and blame a record only if it crashes while it runs alone. */
+export const SUSPICION_CODES: readonly number[] = [0, 2, 1, 3]
 
 /** A group's position in a partition. */
 export interface Cursor {
@@ -134,7 +136,7 @@ function fromSpans(spans: number[], end: number): Pick<CursorMarks, 'open' | 'su
   let empties = 0
   for (let index = 0; index < spans.length; index += 2) {
     const [from, to] = [spans[index], spans[index + 1]]
-    if (empties > (RUNS_ALONE | HAS_CRASHED) || (empties > 0 && from !== spans[index - 1])) return undefined
+    if (empties >= SUSPICION_CODES.length || (empties > 0 && from !== spans[index - 1])) return undefined
     if (from === to) {
       empties++
       continue

@@ -66,6 +66,8 @@ export interface InFlightAttempt {
   dueAt: number | null
   /** The error of the last failed attempt, as in a dead letter. Null if there is none, or if an earlier consumer got it. */
   error: string | null
+  /** Set if the record is suspected of crashing its process, so that its consumer starts no other call until this one ends. */
+  isAlone?: true
 }
 
 /** `unable`: the consumer has no dead-letter topic. `unknown`: the repair has begun, but may not have taken effect. */

@@ -1,9 +1,9 @@
 import { assert } from '../errors.js'
 import type { Drain } from './drain.js'
-import { type Cursor, type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
+import { type Cursor, type CursorMarks, RAN_ALONE_TWICE, SUSPICION_CODES } from './marks.js'
 
-/** Means that the record's `RUNS_ALONE` flag was left by an owner that crashed. This flag is never stored. */
-export const INTERRUPTED = 4
+/** Added to a suspicion while the cursor states the next level, which is what a crash during the attempt would show. */
+export const MARKED = 4
 
 /** A record that is not handled yet. */
 export class Delivery<Item> {
@@ -24,7 +24,7 @@ export class Delivery<Item> {
   /** How often it has failed, and when its next attempt is due. */
   tries = 0
   dueMs = 0
-  /** `RUNS_ALONE`, `HAS_CRASHED` and `INTERRUPTED`. */
+  /** The sum of `level` and, if it `isMarked`, `MARKED`. */
   suspicion = 0
   /** The caller's note on the latest attempt. */
   note: unknown = undefined
@@ -42,13 +42,18 @@ export class Delivery<Item> {
     return this.number === 0 && this.tries === 0 && this.suspicion === 0
   }
 
-  get hasCrashed(): boolean {
-    return (this.suspicion & HAS_CRASHED) !== 0
+  /** The level of suspicion. Above 0, the record runs alone. */
+  get level(): number {
+    return this.suspicion & ~MARKED
+  }
+
+  get isMarked(): boolean {
+    return this.suspicion >= MARKED
   }
 
   /** Whether this attempt has already run and crashed the process. If so, the caller treats it as failed without calling the handler. */
   get isInterrupted(): boolean {
-    return (this.suspicion & INTERRUPTED) !== 0
+    return this.suspicion === RAN_ALONE_TWICE
   }
 }
 
@@ -198,18 +203,18 @@ export class OpenRecords<Item> {
     this.handled(delivery)
   }
 
-  /** Whether the records' suspicion flags have been durably committed. */
+  /** Whether the records' suspicions have been durably committed. */
   get isSettled(): boolean {
     return this.changesDurable >= this.#changesAwaited
   }
 
-  /** Loads the suspicion flags from the initial cursor. Without this call, the next commit drops them. */
+  /** Loads the suspicions from the initial cursor. Without this call, the next commit drops them. */
   restoreSuspicions(marks: CursorMarks | undefined): void {
     const { suspects = [], isWatched = false } = marks ?? {}
     this.isWatched = isWatched
     for (let each = this.#first, index = 0; each !== undefined && index < suspects.length; each = each.after) {
       if (each.offset !== suspects[index]) continue
-      each.suspicion = suspects[index + 1]
+      each.suspicion = SUSPICION_CODES.indexOf(suspects[index + 1])
       index += 2
     }
   }
@@ -250,7 +255,7 @@ export class OpenRecords<Item> {
       if (open[open.length - 1] === each.offset) open[open.length - 1]++
       else open.push(each.offset, each.offset + 1)
       if (each.tries > 0) retries.push(each.offset, each.tries, each.dueMs)
-      if (each.suspicion !== 0) suspects.push(each.offset, each.suspicion & (RUNS_ALONE | HAS_CRASHED))
+      if (each.suspicion !== 0) suspects.push(each.offset, SUSPICION_CODES[each.level + Number(each.isMarked)])
     }
     const offset = open[0] ?? this.#end
     if (open.length === 0 && this.#failed === 0 && !this.isWatched) return { offset }

@@ -144,9 +144,8 @@ export class RetryScheduler<Item> {
     if (isPaused) this.#requeueNext()
   }
 
-  #requeueNext(): void {
-    const next = this.#guard?.takeBack()
-    if (next !== undefined) this.#queue(next)
+  #requeueNext(open?: OpenRecords<Item>): void {
+    for (const next of this.#guard?.takeBack(open) ?? []) this.#queue(next)
   }
 
   /** Adds a partition, starting at `cursor`. `isDurable` means that this cursor is already in the cursor log. */
@@ -181,10 +180,8 @@ export class RetryScheduler<Item> {
 
   /** Takes the partition's records out of the queues. */
   #park(open: OpenRecords<Item>): void {
-    const { parked } = open.drain!
-    const next = this.#guard?.takeBack(open)
-    if (next !== undefined) parked.push(next)
-    this.#queues.remove(({ of }) => of === open, parked)
+    this.#requeueNext(open)
+    this.#queues.remove(({ of }) => of === open, open.drain!.parked)
   }
 
   /** Queues a record that is not blocked by another record. */
@@ -286,12 +283,14 @@ export class RetryScheduler<Item> {
     return this.#guard?.isNextMarked === true
   }
 
-  /** Returns the next record for the handler, if any. Report its outcome with `handled`, `failed` or `deadLettered`. */
+  /** Returns the next record for the handler, if any. Report its outcome with `handled`, `failed`, `deadLettered` or `putBack`. */
   start(): Delivery<Item> | undefined {
     if (this.#isPaused || this.running >= this.#parallel || this.#isHeldByCommit() || this.#isHeldByRate())
       return undefined
     const guard = this.#guard
-    const delivery = guard ? guard.take(this.#queues, this.running, this.#started + 1) : this.#queues.take()
+    const delivery = guard
+      ? guard.take(this.#queues, this.running, this.#parallel, this.#started + 1)
+      : this.#queues.take()
     if (delivery === undefined) return undefined
     if (!delivery.isInterrupted) this.#rate?.started(this.#nowMs)
     this.#keys?.started(delivery, !delivery.isInterrupted)
@@ -341,6 +340,11 @@ export class RetryScheduler<Item> {
     return this.#guard?.suspect
   }
 
+  /** See `CrashGuard.alone`. */
+  get alone(): Delivery<Item> | undefined {
+    return this.#guard?.alone
+  }
+
   admitSuspect(suspect: Delivery<Item>): void {
     this.#guard!.admit(suspect)
   }
@@ -359,6 +363,13 @@ export class RetryScheduler<Item> {
     this.#failed++
     delivery.of.failed(delivery, dueMs)
     this.#guard?.ended(delivery)
+    this.#queue(delivery)
+  }
+
+  /** Ends an attempt without counting it, because the record was not at fault. */
+  putBack(delivery: Delivery<Item>): void {
+    if (!this.#end(delivery)) return
+    this.#guard?.ended(delivery, false)
     this.#queue(delivery)
   }
 
@@ -447,7 +458,7 @@ export class RetryScheduler<Item> {
   }
 
   get #ready(): number {
-    return this.#queues.size + (this.#guard?.hasNext ? 1 : 0)
+    return this.#queues.size + (this.#guard?.taken ?? 0)
   }
 
   /** A method, like `#isHeldByCommit`, rather than a getter: it runs for each record, and private getters take a slow path in V8. */

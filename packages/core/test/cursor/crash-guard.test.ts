@@ -1,11 +1,20 @@
 import { describe, expect, it } from 'vitest'
 import { decodeCursor, encodeCursor } from '#core/cursor/cursor.js'
-import { type Cursor, type CursorMarks, cursorWithin, HAS_CRASHED, RUNS_ALONE } from '#core/cursor/marks.js'
+import {
+  type Cursor,
+  type CursorMarks,
+  cursorWithin,
+  RAN_ALONE,
+  RAN_WITH_OTHERS,
+  SUSPICION_CODES,
+} from '#core/cursor/marks.js'
 import type { Delivery } from '#core/cursor/open-records.js'
 import { type DeliveryRules, RetryScheduler } from '#core/cursor/retry-scheduler.js'
 import { refusal } from '../support/partition.js'
 
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 1 }
+const WITH_OTHERS = SUSPICION_CODES[RAN_WITH_OTHERS]
+const ALONE = SUSPICION_CODES[RAN_ALONE]
 
 /** Simulates one partition and the processes that own it, one after another. */
 class Owners {
@@ -76,23 +85,23 @@ class Owners {
     return result
   }
 
-  /** Kills two owners, so that the third runs record 0 alone, in the attempt that decides whether that record is to blame. */
+  /** Kills three owners, so that the fourth runs record 0 alone, in the attempt that decides whether that record is to blame. */
   suspect(): Delivery<number> {
-    for (const running of [4, 1]) {
+    for (const running of [4, 4, 1]) {
       expect(this.start()).toHaveLength(running)
       this.restart()
     }
     const calls = this.start()
-    expect(calls).toMatchObject([{ offset: 0, tries: 0, hasCrashed: true, isInterrupted: false }])
+    expect(calls).toMatchObject([{ offset: 0, tries: 0, level: RAN_ALONE, isInterrupted: false }])
     return calls[0]
   }
 }
 
 describe('a record that crashes its process', () => {
   it.each([
-    [1, 4],
-    [2, 5],
-    [5, 8],
+    [1, 5],
+    [2, 6],
+    [5, 9],
   ])('is the only record that is dead-lettered (tries allowed: %i, crashes: %i)', (tries, crashes) => {
     expect(new Owners(100).run([50], tries)).toEqual({ crashes, deadLettered: [50] })
   })
@@ -110,11 +119,11 @@ describe('a record that crashes its process', () => {
       for (const call of calls) owners.deliveries.handled(call)
     }
     owners.restart()
-    expect(owners.start()).toMatchObject([{ offset: slow.offset, suspicion: RUNS_ALONE }])
+    expect(owners.start()).toMatchObject([{ offset: slow.offset, isMarked: true }])
   })
 
   it('runs only when the calls before it have ended', () => {
-    const marks = { end: 3, open: [0, 3], retries: [], failed: 0, dead: 0, suspects: [2, HAS_CRASHED] }
+    const marks = { end: 3, open: [0, 3], retries: [], failed: 0, dead: 0, suspects: [2, WITH_OTHERS] }
     const owners = new Owners(10)
     owners.cursor = { offset: 0, marks }
     owners.restart()
@@ -136,7 +145,8 @@ describe('a record that crashes its process', () => {
       expect(owners.deliveries.start()).toBeUndefined()
       owners.commit()
     }
-    expect([owners.deliveries.suspect?.offset, owners.cursor.marks?.suspects]).toEqual([0, [0, HAS_CRASHED]])
+    expect(owners.deliveries.suspect?.offset).toBe(0)
+    expect(owners.cursor.marks?.suspects).toEqual([0, ALONE, 1, WITH_OTHERS, 2, WITH_OTHERS, 3, WITH_OTHERS])
   })
 })
 
@@ -156,6 +166,42 @@ describe('healthy records', () => {
     expect(owners.start()).toHaveLength(4)
   })
 
+  it('run at full speed after the process is killed once during its first calls', () => {
+    const owners = new Owners(100)
+    owners.start()
+    owners.restart()
+    for (let round = 0; round < 25; round++) {
+      const calls = owners.start()
+      expect(calls).toHaveLength(4)
+      for (const call of calls) owners.deliveries.handled(call)
+    }
+  })
+
+  it('run alone after two kills only if they were running at the second', () => {
+    const owners = new Owners(100)
+    for (let kills = 0; kills < 2; kills++) {
+      owners.start()
+      owners.restart()
+    }
+    const rounds = Array.from({ length: 5 }, () => {
+      const calls = owners.start()
+      for (const call of calls) owners.deliveries.handled(call)
+      return calls.map(({ offset }) => offset)
+    })
+    expect(rounds).toEqual([[0], [1], [2], [3], [4, 5, 6, 7]])
+  })
+
+  it('do not become suspects by an outage after one kill', () => {
+    const owners = new Owners(100)
+    owners.start()
+    owners.restart()
+    const calls = owners.start()
+    owners.deliveries.revoke(0)
+    for (const call of calls) owners.deliveries.handled(call)
+    owners.assign()
+    expect(owners.start()).toHaveLength(4)
+  })
+
   it('run at full speed no matter how often the consumer is stopped', () => {
     const owners = new Owners(100)
     for (let stops = 0; stops < 5; stops++) {
@@ -166,7 +212,7 @@ describe('healthy records', () => {
     }
   })
 
-  it('are not dead-lettered if the process is killed twice in a row, even if only one try is allowed', () => {
+  it('are not dead-lettered if the process is killed three times in a row, even if only one try is allowed', () => {
     const owners = new Owners(100)
     const call = owners.suspect()
     owners.deliveries.handled(call)
@@ -196,7 +242,7 @@ describe('healthy records', () => {
     owners.restart()
     expect(owners.deliveries.start()).toBeUndefined()
     owners.commit()
-    expect(owners.cursor.marks?.suspects).toEqual([0, RUNS_ALONE])
+    expect(owners.cursor.marks?.suspects).toEqual([0, 1, 2, 3].flatMap((offset) => [offset, WITH_OTHERS]))
     owners.deliveries.isPaused = true
     expect(owners.start()).toEqual([])
     expect(owners.cursor.marks?.suspects).toBeUndefined()
@@ -205,7 +251,7 @@ describe('healthy records', () => {
 
 describe('the crash suspects of a cursor', () => {
   const plain: CursorMarks = { end: 15, open: [10, 14], retries: [], failed: 0, dead: 0 }
-  const marks: CursorMarks = { ...plain, suspects: [10, RUNS_ALONE, 12, HAS_CRASHED], isWatched: true }
+  const marks: CursorMarks = { ...plain, suspects: [10, ALONE, 12, WITH_OTHERS], isWatched: true }
   const withMarks = (hex: string): Buffer => {
     const bytes = Buffer.from(hex.replaceAll(' ', ''), 'hex')
     const head = Buffer.from(encodeCursor({ ...KEY, offset: 10, marks: plain }).subarray(0, 32))
@@ -227,7 +273,7 @@ describe('the crash suspects of a cursor', () => {
   })
 
   it('are dropped for trimmed records', () => {
-    expect(cursorWithin({ offset: 10, marks }, 11, 20).marks?.suspects).toEqual([12, HAS_CRASHED])
+    expect(cursorWithin({ offset: 10, marks }, 11, 20).marks?.suspects).toEqual([12, WITH_OTHERS])
   })
 })
 

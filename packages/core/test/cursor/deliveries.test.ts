@@ -32,6 +32,8 @@ describe('the retry scheduler', () => {
       'timeout',
       'stop',
       'ran alone',
+      'marked together',
+      'put back',
       'crash reported',
       'coalesced',
       'key paced',

@@ -2,7 +2,15 @@ import assert from 'node:assert/strict'
 import { CallDeadlines } from '#core/cursor/call-deadlines.js'
 import { type CursorEntry, CursorTable, decodeCursor, encodeCursor } from '#core/cursor/cursor.js'
 import { DRAIN_HALT_MS } from '#core/cursor/drain.js'
-import { type Cursor, cursorWithin, HAS_CRASHED, openCount, RUNS_ALONE } from '#core/cursor/marks.js'
+import {
+  type Cursor,
+  cursorWithin,
+  openCount,
+  RAN_ALONE,
+  RAN_ALONE_TWICE,
+  RAN_WITH_OTHERS,
+  SUSPICION_CODES,
+} from '#core/cursor/marks.js'
 import type { Delivery } from '#core/cursor/open-records.js'
 import type { CursorCommit } from '#core/cursor/progress.js'
 import { RATE_SLACK_MS } from '#core/cursor/rate-limit.js'
@@ -41,7 +49,7 @@ interface Tenure {
   /** The record that each key's next one may supersede. */
   lastOfKey: Map<string, StoredRecord>
   started: Set<number>
-  /** The crash suspicions that came with the granted cursor, for records that this member has not started yet. */
+  /** The levels of suspicion that came with the granted cursor, by offset. */
   inherited: Map<number, number>
   /** Set once the partition is being reassigned. */
   drain?: {
@@ -220,13 +228,13 @@ export class DeliveryStory {
     this.#assignment.leave(member.number)
   }
 
-  /** The records that the next owners would blame if this member crashed now. */
-  #marksOf({ tenures }: Member): string[] {
+  /** The records that the next owners would suspect more, and at least at `levelMin`, if this member crashed now. */
+  #marksOf({ tenures }: Member, levelMin = RAN_WITH_OTHERS): string[] {
     return [...tenures.values()].flatMap(({ partition, generation, inherited }) => {
       const cursor = this.#cursor(partition)!
       if (cursor.generation !== generation) return []
       return [...suspicionsIn(cursor)]
-        .filter(([offset, suspicion]) => suspicion & RUNS_ALONE && inherited.get(offset) !== suspicion)
+        .filter(([offset, level]) => level >= levelMin && level > (inherited.get(offset) ?? 0))
         .map(([offset]) => `${partition}/${offset}`)
     })
   }
@@ -424,11 +432,7 @@ export class DeliveryStory {
     const fate = tenure.fates.get(delivery.offset)
     assert.equal(delivery.tries, typeof fate === 'object' ? fate.tries : 0, 'the try count matches the model')
     if (delivery.isInterrupted) {
-      assert.equal(
-        tenure.inherited.get(delivery.offset),
-        RUNS_ALONE | HAS_CRASHED,
-        'one crash is not enough to blame a record',
-      )
+      assert.equal(tenure.inherited.get(delivery.offset), RAN_ALONE_TWICE, 'one crash is not enough to blame a record')
       this.#count(delivery.item!.isPoison ? 'crash reported' : 'kills reported')
     } else {
       const { key } = delivery.item!
@@ -463,18 +467,24 @@ export class DeliveryStory {
   }
 
   /** Checks that no other record would be blamed if this call crashed its member. */
-  #checkMarks(member: Member, { of: { partition }, offset, suspicion }: Delivery<StoredRecord>): void {
+  #checkMarks(member: Member, { of: { partition }, offset, level, isMarked }: Delivery<StoredRecord>): void {
     const tenure = member.tenures.get(partition)!
-    tenure.inherited.delete(offset)
-    const isMarked = (suspicion & RUNS_ALONE) !== 0
+    const isAlone = level > 0
+    assert(level <= (tenure.inherited.get(offset) ?? 0), 'only a record that an earlier owner marked runs alone')
     const isOwner = this.#cursor(partition)!.generation === tenure.generation
-    assert.deepEqual(
-      this.#marksOf(member),
-      isMarked && isOwner ? [`${partition}/${offset}`] : [],
-      'only its mark is durable',
+    const stored = suspicionsIn(this.#cursor(partition)!).get(offset)
+    assert(!isMarked || !isOwner || stored === level + 1, 'its mark is durable')
+    const others = this.#marksOf(member, isAlone ? RAN_WITH_OTHERS : RAN_ALONE).filter(
+      (mark) => mark !== `${partition}/${offset}`,
     )
-    assert(!isMarked || member.calls.length === 0, 'a marked record runs alone')
-    this.#count('ran alone', isMarked)
+    assert.deepEqual(others, [], 'no other record would be blamed')
+    assert(!isAlone || (isMarked && member.calls.length === 0), 'a suspect is marked, and runs alone')
+    const marked = [...member.deliveries.partitions].flatMap((open) =>
+      [...open.suspects()].filter((each) => each.isMarked),
+    )
+    assert(marked.length <= member.rules.parallel, 'no more records are marked than can run')
+    this.#count('ran alone', isAlone)
+    this.#count('marked together', isMarked && marked.length > 1)
   }
 
   #wake(member: Member): void {
@@ -523,7 +533,17 @@ export class DeliveryStory {
     const { item, isInterrupted } = call.delivery
     if (item!.isPoison && !isInterrupted) return this.#crash(member)
     assert(member.deadlines.end(call), 'the outcome of a timely call counts')
+    if (!this.#isCalm && this.#below(20) === 0) return this.#putBack(member, call)
     this.#settle(member, call, isInterrupted || (!this.#isCalm && this.#below(3) === 0))
+  }
+
+  /** Ends a call that a shutdown has made fail. The record's state does not change. */
+  #putBack(member: Member, { delivery, tenure }: Call): void {
+    this.#count('put back')
+    tenure.running.delete(delivery.offset)
+    tenure.drain?.overdue.delete(delivery.offset)
+    member.ended++
+    member.deliveries.putBack(delivery)
   }
 
   #settle(member: Member, { delivery, tenure }: Call, hasFailed: boolean): void {
@@ -620,7 +640,11 @@ export class DeliveryStory {
 
 function suspicionsIn({ marks }: Cursor): Map<number, number> {
   const { suspects = [] } = marks ?? {}
-  return new Map(suspects.flatMap((offset, index) => (index % 2 === 0 ? [[offset, suspects[index + 1]]] : [])))
+  return new Map(
+    suspects.flatMap((offset, index) =>
+      index % 2 === 0 ? [[offset, SUSPICION_CODES.indexOf(suspects[index + 1])]] : [],
+    ),
+  )
 }
 
 /** Decodes a record's state from a cursor, following docs/internals/format.md. */

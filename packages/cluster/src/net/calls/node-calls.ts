@@ -429,6 +429,7 @@ const inFlightAttempt = z.strictObject({
   startedAt: z.number().nullable(),
   dueAt: z.number().nullable(),
   error: z.string().max(ERROR_LENGTH_MAX).nullable(),
+  isAlone: z.literal(true).exactOptional(),
 })
 const memberAnswer = z.union([
   z.enum(['done', 'nothing', 'unable', 'unknown']),

@@ -10,6 +10,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { loadPart } from '../../../runtime/load-part.js'
+import { emitWarning } from '../../../runtime/threads/thread-warnings.js'
 import { after, clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../../runtime/timers.js'
 import { tracedHandler } from '../../../runtime/tracing/records.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -62,6 +63,8 @@ export class EachRun implements Contender, SlotUser {
   readonly #callsPerCheck: number
   /** The suspect record that is keeping the thread's other consumers from starting calls. */
   #suspect: Delivery<LogRecord> | undefined
+  /** The record that runs alone, once a warning has named it. */
+  #announced: Delivery<LogRecord> | undefined
   #isPaused = false
   /** Once this is set, no new calls start, and `each` resolves when the running ones have finished. */
   #isFinishing = false
@@ -457,11 +460,26 @@ export class EachRun implements Contender, SlotUser {
     this.#proceed()
     // The next record may be waiting for its crash mark to be committed.
     this.#maybeCommit()
+    this.#announceAlone()
     this.#excludeOthers()
     this.#options.slots?.passOn(this)
     this.#setTimer()
     this.#turnStart = undefined
     if (this.#hasWork || this.#isOver || (this.#isExhausted && !this.#awaitsAssignment)) this.#parts.watch.wake()
+  }
+
+  #announceAlone(): void {
+    const { alone } = this.deliveries
+    if (alone === this.#announced) return
+    this.#announced = alone
+    if (alone === undefined || alone.isInterrupted) return
+    const words = `${this.#nameOf(alone)} runs alone, because its consumers have crashed repeatedly, and it was running the last time; no other call starts until it ends, so use failNow if it hangs`
+    emitWarning({ words, code: 'WALRUS_SUSPECT' })
+  }
+
+  #nameOf({ of, offset }: Delivery<LogRecord>): string {
+    const { topic, group } = this.#parts
+    return `offset ${offset} of partition ${of.partition} of ${topic.config.name} (group ${JSON.stringify(group)})`
   }
 
   /** Prevents the thread's other consumers from running at the same time as a suspect record. */
