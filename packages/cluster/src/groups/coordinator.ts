@@ -22,6 +22,7 @@ import {
   type OffsetBounds,
   type PoolGauge,
   type PoolGauges,
+  RunningClock,
   type Share,
   type Timer,
   WalrusError,
@@ -89,6 +90,8 @@ interface Member {
  */
 export class GroupCoordinator {
   readonly #options: GroupCoordinatorOptions
+  /** Times the members' silence. */
+  readonly #clock: RunningClock
   readonly #groups = new Map<string, Group>()
   readonly #members = new Map<number, Member>()
   readonly #gauge: PoolGauge | undefined
@@ -99,7 +102,12 @@ export class GroupCoordinator {
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options
-    this.#questions = new MemberQuestions(options.machine)
+    const clock = new RunningClock(options.machine)
+    this.#clock = clock
+    this.#questions = new MemberQuestions({
+      after: (ms, action) => clock.after(ms, action),
+      random: () => options.machine.random(),
+    })
     this.#gauge = options.pools?.add({
       name: 'group_members',
       what: 'memberships of consumer groups',
@@ -233,7 +241,7 @@ export class GroupCoordinator {
   #renewSession(id: number, member: Member): void {
     member.lastCall = this.#calls++
     member.sessionTimer?.cancel()
-    member.sessionTimer = this.#options.machine.after(SESSION_TIMEOUT_MS, () => this.leave(id))
+    member.sessionTimer = this.#clock.after(SESSION_TIMEOUT_MS, () => this.leave(id))
   }
 
   /** Throws `FORBIDDEN` if the member joined with a different token. */

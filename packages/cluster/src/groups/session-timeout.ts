@@ -2,7 +2,10 @@
 
 import type { Share } from '@walrus-log/core'
 
-/** How long a member may send no heartbeat before it is considered dead. A new coordinator also waits this long for existing members. */
+/**
+ * How long a member may send no heartbeat before it is considered dead. A new coordinator also waits this long for existing members. Both
+ * are measured on a `RunningClock`.
+ */
 export const SESSION_TIMEOUT_MS = 5000
 
 /** Whether `shares` is the assignment that the member already knows. Both lists are sorted by partition. */

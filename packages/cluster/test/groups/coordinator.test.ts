@@ -80,6 +80,11 @@ class Group {
     return this.#clock.sleep(ms)
   }
 
+  /** Suspends the coordinator and its members. Their timers then fire late, and the sessions' timers before the next heartbeats. */
+  suspend(ms: number): void {
+    this.#clock.moveTo(this.#clock.nowMs() + ms)
+  }
+
   async pass(ms: number): Promise<void> {
     const endMs = this.#clock.nowMs() + ms
     for (await turn(); this.#clock.nextMs <= endMs; await turn()) this.#clock.take().action?.()
@@ -160,6 +165,29 @@ describe('a group coordinator', () => {
       expect(next.told?.isAssigned).toBe(true)
     },
   )
+
+  test('does not count its own pause against its members', async () => {
+    const group = new Group(2)
+    const members = [await group.join(1), await group.join(2)]
+    await group.pass(2 * LONG_POLL_MS)
+    const shares = members.map(({ told }) => told!.shares)
+    group.suspend(12 * SESSION_TIMEOUT_MS)
+    await group.pass(2 * SESSION_TIMEOUT_MS)
+    expect(members.map(({ told }) => told!.shares)).toEqual(shares)
+  })
+
+  test('removes a dead member, and no other, even if it is always late', async () => {
+    const group = new Group(2)
+    const [living, dead] = [await group.join(1), await group.join(2)]
+    await group.pass(2 * LONG_POLL_MS)
+    const [share] = living.told!.shares
+    dead.isDead = true
+    for (let turn = 0; turn < 8; turn++) {
+      group.suspend(2 * SESSION_TIMEOUT_MS)
+      await group.pass(10)
+    }
+    expect(living.told!.shares).toEqual([share, expect.objectContaining({ partition: 1 })])
+  })
 
   test.each([
     [1, []],

@@ -14,12 +14,11 @@ const TRANSACTION_KEY = 1
 const ID_PREFIX_LENGTH_MAX = 255
 
 export function classicHandlers(coordinator: KafkaGroupCoordinator): Handlers {
-  const { backend, store } = coordinator
-  const { clock } = backend
+  const { backend, clock, store } = coordinator
 
   function joinOf(request: Request<'JoinGroup'>, context: Context): ClassicJoin {
     const { groupInstanceId: instanceId, memberId, protocolType, protocols, sessionTimeoutMs: sessionMs } = request
-    const hex = clock.randomBytes(16).toString('hex')
+    const hex = backend.clock.randomBytes(16).toString('hex')
     const uuid = hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
     const topics = [...subscribedTopics(protocolType, protocols)]
     return {

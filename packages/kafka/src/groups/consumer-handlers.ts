@@ -48,8 +48,7 @@ function malformation(request: HeartbeatRequest, version: number): string | unde
 }
 
 export function consumerHandlers(coordinator: KafkaGroupCoordinator): Handlers {
-  const { backend } = coordinator
-  const { clock } = backend
+  const { backend, clock } = coordinator
   const patterns = new PatternMatches()
 
   const lookUp: TopicLookup = (name) => {
@@ -60,7 +59,7 @@ export function consumerHandlers(coordinator: KafkaGroupCoordinator): Handlers {
   function heartbeatOf(request: HeartbeatRequest, context: Context): ConsumerHeartbeat {
     const { rackId, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex, serverAssignor } = request
     return {
-      memberId: request.memberId || clock.randomBytes(16).toString('base64url'),
+      memberId: request.memberId || backend.clock.randomBytes(16).toString('base64url'),
       instanceId: request.instanceId,
       generation: request.memberEpoch,
       settings: {

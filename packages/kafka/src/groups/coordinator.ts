@@ -1,6 +1,6 @@
 // The group coordinator of one listener. It caches the groups of the current term, and drops them when the term ends.
 
-import { GROUP_ID_BYTES_MAX, type PoolGauge, type PoolGauges } from '@walrus-log/core'
+import { GROUP_ID_BYTES_MAX, type PoolGauge, type PoolGauges, RunningClock } from '@walrus-log/core'
 import type { Backend } from '../backend.js'
 import type { GroupListing, GroupStore, GroupTerm } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -53,6 +53,8 @@ export type GroupBackend = Pick<Backend, 'clock' | 'brokers' | 'topic' | 'topics
 export class KafkaGroupCoordinator {
   readonly store: GroupStore
   readonly backend: GroupBackend
+  /** The clock of the groups' deadlines, so that a pause of this thread expires no member. */
+  readonly clock: RunningClock
   readonly #onError: (error: unknown) => void
   readonly #findRedriven: FindRedriven | undefined
   #current: { tenure: CoordinatorTenure; isReady: Promise<boolean> } | undefined
@@ -71,6 +73,7 @@ export class KafkaGroupCoordinator {
     this.#onError = onError
     this.store = store
     this.backend = backend
+    this.clock = new RunningClock(backend.clock)
   }
 
   /** Adds the limits to the pools. Empty groups do not count, because new groups replace them. */
@@ -126,7 +129,7 @@ export class KafkaGroupCoordinator {
     takenOver?: readonly string[],
   ): Promise<GroupOutcome<T>> {
     const commit: GroupStep<GroupOutcome<T> | Promise<GroupOutcome<T>>> = ({ group, term }, reply) => {
-      const error = commitError(group, sender, this.backend.clock.nowMs())
+      const error = commitError(group, sender, this.clock.nowMs())
       if (error !== ErrorCode.NONE) return reply({ error })
       reply(
         write(term).then(
@@ -210,7 +213,7 @@ export class KafkaGroupCoordinator {
   }
 
   #begin(term: GroupTerm): { tenure: CoordinatorTenure; isReady: Promise<boolean> } {
-    const { clock } = this.backend
+    const { clock } = this
     const tenure: CoordinatorTenure = {
       term,
       clock,

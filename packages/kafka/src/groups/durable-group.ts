@@ -3,7 +3,7 @@
 // Requests run one at a time. Those that arrive during a write run together afterwards, and share the next write.
 // After any failure the group is dropped from memory, and the next request reloads it from the store.
 
-import { type Clock, GROUP_RECORD_BYTES_MAX, shown, TIMER_MS_MAX } from '@walrus-log/core'
+import { GROUP_RECORD_BYTES_MAX, type RunningClock, shown, TIMER_MS_MAX } from '@walrus-log/core'
 import { BackendError } from '../backend.js'
 import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -21,7 +21,7 @@ export type FindRedriven = (group: string, cursor: KafkaCursor) => Promise<numbe
 
 export interface CoordinatorTenure {
   readonly term: GroupTerm
-  readonly clock: Clock
+  readonly clock: RunningClock
   /** The groups in memory: those with members or with a request in progress. */
   readonly groups: Map<string, DurableGroup>
   /** The groups that have a record, least recently written first. */

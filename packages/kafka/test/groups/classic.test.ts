@@ -106,6 +106,18 @@ test('a member that does not rejoin in time is removed, and so is a leader that 
   expect(await story.heartbeat(next)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })
 
+test('a pause of the coordinator expires no member, and a silent one expires afterwards', async () => {
+  const story = new Story()
+  const [leader, follower] = await story.pair()
+  story.time.moveTo(story.time.nowMs() + 120_000)
+  await story.time.pass(100)
+  expect([await story.heartbeat(leader), await story.heartbeat(follower)]).toEqual([0, 0])
+  await story.time.pass(20_000)
+  expect(await story.heartbeat(leader)).toBe(0)
+  await story.time.pass(11_000)
+  expect(await story.heartbeat(follower)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
+})
+
 test('a static member restarts without a rebalance, and its previous instance stays fenced even after a failover', async () => {
   const story = new Story()
   const [leader, before] = await story.pair({ groupInstanceId: 'one' })

@@ -10,12 +10,15 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { Machine } from './machine.js'
 
+/** The most that the time between two looks counts. After a longer gap, the whole process may have been paused, and the client with it. */
+const GAP_MS_MAX = 1.5 * BLOCKED_MS_MIN
+
 /** Detects the clients of a log whose event loops do not turn. A log has one instance, in the thread that keeps their consumers in their groups. */
 export class BlockedThreads {
   readonly #words: Int32Array
   readonly #machine: Pick<Machine, 'nowMs'>
-  /** By client: when it was last pinged. */
-  readonly #pingedMs = new Map<number, number>()
+  /** By client: when it was last looked at, and for how long its ping had waited by then. */
+  readonly #looks = new Map<number, { atMs: number; waitedMs: number }>()
 
   constructor(words: Int32Array, machine: Pick<Machine, 'nowMs'>) {
     this.#words = words
@@ -33,9 +36,10 @@ export class BlockedThreads {
   blockedMs(client: number): number {
     const nowMs = this.#machine.nowMs()
     const isWaiting = Atomics.exchange(this.#words, clientAt(client) + CLIENT_PING_AT, 1) === 1
-    if (!isWaiting || !this.#pingedMs.has(client)) this.#pingedMs.set(client, nowMs)
+    const last = isWaiting ? this.#looks.get(client) : undefined
+    const waitedMs = last === undefined ? 0 : last.waitedMs + Math.min(nowMs - last.atMs, GAP_MS_MAX)
+    this.#looks.set(client, { atMs: nowMs, waitedMs })
     ring(this.#words, clientAt(client) + CLIENT_DOORBELL_AT)
-    const waitedMs = Math.round(nowMs - this.#pingedMs.get(client)!)
-    return waitedMs < BLOCKED_MS_MIN ? 0 : waitedMs
+    return Math.round(waitedMs) < BLOCKED_MS_MIN ? 0 : Math.round(waitedMs)
   }
 }

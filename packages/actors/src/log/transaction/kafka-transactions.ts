@@ -10,6 +10,7 @@ import {
   kafkaSequenceAfter,
   newKafkaProducerId,
   type PartitionKey,
+  RunningClock,
   type TopicConfig,
 } from '@walrus-log/core'
 import {
@@ -58,9 +59,12 @@ export class KafkaTransactions implements KafkaTransactionCalls {
   readonly #options: KafkaTransactionsOptions
   /** The commits with offsets that are not decided yet, and their groups. */
   readonly #deciding = new Map<Promise<unknown>, string>()
+  /** A producer cannot commit while this thread is paused, so that time is not held against it. */
+  readonly #timeouts: RunningClock
 
   constructor(options: KafkaTransactionsOptions) {
     this.#options = options
+    this.#timeouts = new RunningClock(options.port.clock)
   }
 
   /** Continues the open transactions of a ledger that has just been opened. */
@@ -141,7 +145,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
         })
     }
     const ageMs = Math.min(Math.max(clock.dateMs() - open.items[0].header.dateMs, 0), timeoutMs)
-    open.timer ??= clock.after(timeoutMs - ageMs, abort)
+    open.timer ??= this.#timeouts.after(timeoutMs - ageMs, abort)
   }
 
   #stage(ledger: Ledger, name: LedgerName, batches: readonly TargetedRecords[], fields: Partial<StagingHeader>): void {

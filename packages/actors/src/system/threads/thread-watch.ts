@@ -1,5 +1,5 @@
 import { DOORBELL_SLEEPING } from '../../runtime/memory/layout.js'
-import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
+import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
 import {
   THREAD_BIT_WORDS,
@@ -20,7 +20,8 @@ const IDLE_FACTOR_MAX = 16
 
 interface Seen {
   heartbeat: number
-  sinceMs: number
+  /** The checks that have found it busy since. They are counted, so that a pause of the whole process is not taken for a blocked thread. */
+  checks: number
   isBlocked: boolean
 }
 
@@ -72,28 +73,27 @@ export class ThreadWatch {
   }
 
   #checkAll(): void {
-    const nowMs = performance.now()
     const threads = new Set(this.#threads())
     for (const thread of this.#seen.keys()) if (!threads.has(thread)) this.#seen.delete(thread)
     let isIdle = true
-    for (const thread of threads) if (this.#check(thread, nowMs)) isIdle = false
+    for (const thread of threads) if (this.#check(thread)) isIdle = false
     this.#factor = isIdle ? Math.min(this.#factor * 2, IDLE_FACTOR_MAX) : 1
     if (threads.size > 0) this.#scheduleCheck()
     else this.#timer = undefined
   }
 
   /** Returns whether the thread is active or has pending work. */
-  #check(thread: number, nowMs: number): boolean {
+  #check(thread: number): boolean {
     const at = threadAt(thread)
     const heartbeat = Atomics.load(this.#memory.words, at + THREAD_HEARTBEAT_AT)
     const seen = this.#seen.get(thread)
     const isBusy = this.#isBusy(at)
     if (seen === undefined || !isBusy || seen.heartbeat !== heartbeat) {
-      this.#seen.set(thread, { heartbeat, sinceMs: nowMs, isBlocked: false })
+      this.#seen.set(thread, { heartbeat, checks: 0, isBlocked: false })
       if (seen?.isBlocked) this.#onChange(thread, false)
       return isBusy || seen?.heartbeat !== heartbeat
     }
-    if (!seen.isBlocked && nowMs - seen.sinceMs >= this.#blockedMs) {
+    if (!seen.isBlocked && ++seen.checks * this.#checkMs >= this.#blockedMs) {
       seen.isBlocked = true
       this.#onChange(thread, true)
     }

@@ -23,6 +23,7 @@ import {
   type MarkCounts,
   type MemberAnswer,
   type OffsetBounds,
+  RunningClock,
   rewindCursor,
   STAGING_TOPIC,
   WalrusError,
@@ -33,7 +34,6 @@ import { GroupCoordinator } from '../../groups/coordinator.js'
 import { CoordinatorCursors, notCoordinatorError } from '../../groups/coordinator-cursors.js'
 import { GetMember } from '../../groups/get-member.js'
 import { SESSION_TIMEOUT_MS } from '../../groups/session-timeout.js'
-import { pause } from '../../machine.js'
 import { partitionOf } from '../../metadata/catalog.js'
 import { requireTransactionRights } from '../../net/access/commits.js'
 import type { GetRequest, GetResult } from '../../net/calls/node-calls.js'
@@ -76,6 +76,7 @@ const LOST_CURSORS_MS = 7 * 86_400_000
 export class GroupApi implements Part {
   readonly methods
   readonly #options: GroupApiOptions
+  readonly #clock: RunningClock
   #term: Promise<Term> | undefined
   #claimed: Promise<void> = Promise.resolve()
   /** When the previous coordinator stopped, whichever node it ran on. */
@@ -84,7 +85,8 @@ export class GroupApi implements Part {
 
   constructor(options: GroupApiOptions) {
     this.#options = options
-    this.#failoverMs = options.machine.nowMs()
+    this.#clock = new RunningClock(options.machine)
+    this.#failoverMs = this.#clock.nowMs()
     this.methods = {
       attend: (member: DistantMember, caller = NODE_CALLER) => this.#attend(member, caller),
       take: options.hold.gated((partition: string, request: GetRequest) => this.#take(partition, request)),
@@ -188,7 +190,7 @@ export class GroupApi implements Part {
 
   /** Stops the coordinator. Its members may still be processing records, so the next coordinator waits for them. */
   close(): void {
-    const { machine, node, catalog } = this.#options
+    const { node, catalog } = this.#options
     void this.#term?.then(
       ({ cursors, coordinator, transactions }) => {
         transactions.close()
@@ -199,9 +201,9 @@ export class GroupApi implements Part {
       () => {},
     )
     this.#term = undefined
-    this.#failoverMs = machine.nowMs()
+    this.#failoverMs = this.#clock.nowMs()
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder === node)
-      this.#claimed = pause(machine, SESSION_TIMEOUT_MS)
+      this.#claimed = new Promise((resolve) => this.#clock.after(SESSION_TIMEOUT_MS, resolve))
   }
 
   async #attend(member: DistantMember, caller: Caller): Promise<Attendance | null> {
@@ -333,7 +335,7 @@ export class GroupApi implements Part {
       },
       ownerOf: async (topic) => knownOwner(catalog, topic),
       earlierRunsEnd: starts.cursorsEnd(catalog.chains.get(CURSORS_PARTITION) ?? []),
-      sinceFailoverMs: () => machine.nowMs() - this.#failoverMs,
+      sinceFailoverMs: () => this.#clock.nowMs() - this.#failoverMs,
     })
     const mayHaveLostCursors = (createdMs: number): boolean => {
       const lostMs = catalog.cursorsLostMs
