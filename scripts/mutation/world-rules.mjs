@@ -20,6 +20,7 @@ import { KAFKA_TRANSACTIONS_RULES } from './rules/kafka/kafka-transactions.mjs'
 import { KAFKA_WIRE_RULES } from './rules/kafka/kafka-wire.mjs'
 import { LINK_RULES } from './rules/links.mjs'
 import { NODE_RULES } from './rules/nodes.mjs'
+import { PAUSE_RULES } from './rules/pauses.mjs'
 import { REMINDER_RULES } from './rules/reminders.mjs'
 import { REPLICA_WAL_RULES } from './rules/replica-wal.mjs'
 import { RIGHTS_RULES } from './rules/rights.mjs'
@@ -641,6 +642,7 @@ export const WORLD_RULES = [
   ...CONSOLE_RULES,
   ...DENIAL_RULES,
   ...SECURING_RULES,
+  ...PAUSE_RULES,
   ...SHARED_LOG_RULES,
   ...SECURE_STATES_RULES,
   ...STORE_TIER_RULES,

@@ -384,6 +384,7 @@ export {
   isUrlObject,
   mainRealm,
 } from './realms.js'
+export { RunningClock } from './running-clock.js'
 export { type CompressOutcome, compressSegment } from './segment/compress-segment.js'
 export { loadGaps } from './segment/gaps.js'
 export { IndexCache } from './segment/index-cache.js'

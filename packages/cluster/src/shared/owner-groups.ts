@@ -11,6 +11,7 @@ import {
   type GroupQuestion,
   type MemberAnswer,
   type OffsetBounds,
+  RunningClock,
 } from '@walrus-log/core'
 import { GroupCoordinator } from '../groups/coordinator.js'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
@@ -41,10 +42,10 @@ export class OwnerGroups {
 
   /** A frozen process loses its partitions at the time limit, as it would under the previous owner. */
   async #awaitClaims(): Promise<void> {
-    const machine = this.#machine
-    const untilMs = machine.nowMs() + SESSION_TIMEOUT_MS
-    while (!this.#isClosed && machine.nowMs() < untilMs && !this.#haveAllClaimed())
-      await new Promise<void>((resolve) => machine.after(POLL_MS, resolve))
+    const clock = new RunningClock(this.#machine)
+    const untilMs = clock.nowMs() + SESSION_TIMEOUT_MS
+    while (!this.#isClosed && clock.nowMs() < untilMs && !this.#haveAllClaimed())
+      await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
     this.#unclaimed = undefined
   }
 
