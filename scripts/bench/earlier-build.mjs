@@ -13,6 +13,7 @@ export const RELEASES = {
   '0.3.0': 'a2c354036e465832b421188b456eef537ba163e2',
   '0.4.0': 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab',
   '0.5.0': '30244e9d60e4736ba4481a0ca8726b905a0e0aed',
+  '0.6.0': '109e3e535d7127299a1050b0a508e2b35b0a07a3',
 }
 
 export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)

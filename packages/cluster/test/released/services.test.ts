@@ -37,7 +37,12 @@ import { FOLDERS } from './folders.js'
 // | `invoices`    | the output of the stage `billing`, in which orders 3 and 4 failed |
 // | `orders.dead` | a pending dead letter for order 3, and a discarded one for order 4 |
 // | `jobs`        | a pending record with the id `digest:1`, and a recurring one |
-const RELEASES = ['0.4.0', '0.5.0']
+/** The features in use on each release's nodes. Releases before 0.6.0 recorded none, so the nodes must recognize them in the data. */
+const RELEASES: Record<string, string[]> = {
+  '0.4.0': ['added-partitions', 'scheduling'],
+  '0.5.0': ['added-partitions', 'jobs', 'scheduling', 'transactions'],
+  '0.6.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'scheduling', 'transactions'],
+}
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
 
@@ -106,7 +111,7 @@ async function expectService(walrus: Walrus, { id: pendingId, stages }: Saved): 
   expect(await historyOf('deleted')).toEqual([])
 }
 
-describe.each(RELEASES)('a service whose data was written by release %s', (release) => {
+describe.each(Object.keys(RELEASES))('a service whose data was written by release %s', (release) => {
   function unpack() {
     const directory = temporaryDirectory()
     execFileSync('tar', [
@@ -147,11 +152,9 @@ describe.each(RELEASES)('a service whose data was written by release %s', (relea
     )
     const connect = (token: string) => closedAtEnd(Cluster.connect(nodes.addresses(), { token, timeoutMs: 120_000 }))
     const walrus = await connect(tokens.all)
-    // These releases recorded no features, so the nodes must recognize them in the data.
-    const features = ['added-partitions', ...(saved.stages ? ['jobs', 'scheduling', 'transactions'] : ['scheduling'])]
     const flags = ['--json', '--cluster', nodes.addresses().join(), '--secret-file', inside('made-up-secret')]
     const status = async () => JSON.parse((await runWalrus(['cluster', 'status', ...flags])).stdout)
-    await expect.poll(status).toMatchObject({ features })
+    await expect.poll(status).toMatchObject({ features: RELEASES[release] })
     await expectService(walrus, saved)
 
     const reader = await connect(tokens.reader)

@@ -1,15 +1,18 @@
-import { spawn } from 'node:child_process'
+import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { valuesOf } from '../face/hosts.js'
+import { waiting } from '../../../core/test/support/waiting.js'
+import { numbers, valuesOf } from '../face/hosts.js'
 import { kill, openShared, startSharer } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-// Checks a shared log against a plain open of the last release. See upgrade.test.ts for how that release is built.
+// Checks a shared log against the last release's processes. See upgrade.test.ts for how that release is built.
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
+/** How many rounds of work a process does between two steps of a deploy. */
+const ROUNDS_BETWEEN = 10
 
 const APPEND = `
   const [entry, directory] = process.argv.slice(1)
@@ -30,7 +33,7 @@ async function openWithRelease(directory: string) {
 }
 
 test.runIf(EARLIER !== undefined)(
-  'a shared log and the last release exclude each other, and follow each other',
+  'a shared log and a plain open of the last release exclude each other, and follow each other',
   async () => {
     const directory = temporaryDirectory()
     const before = await openWithRelease(directory)
@@ -47,5 +50,76 @@ test.runIf(EARLIER !== undefined)(
     expect(after.outcome).toBe('offset 2')
     await after.close()
     expect(await valuesOf(await (await openShared(directory)).topic('t'))).toEqual(['released', 'shared', 'released'])
+  },
+)
+
+/** Starts `shared-service.js`, which works until `finish`. */
+async function startService(entry: string, directory: string, name: string, mailed: Set<string>) {
+  const child = fork(new URL('./shared-service.js', import.meta.url), [entry, directory, name], { execArgv: [] })
+  onTestFinished(() => kill(child))
+  const exited = once(child, 'exit')
+  const state = { isOwner: false, rounds: 0, isFinished: false }
+  child.on('message', ({ mail, ...change }: { mail?: string }) => {
+    if (mail !== undefined) mailed.add(mail)
+    Object.assign(state, change)
+  })
+  async function until(what: string, isDone: () => boolean): Promise<void> {
+    const failed = exited.then(() => Promise.reject(new Error(`${name} has exited`)))
+    while (!isDone()) await waiting(`${name} ${what}`, Promise.race([once(child, 'message'), failed]))
+  }
+  const service = {
+    state,
+    until,
+    progress() {
+      const wanted = state.rounds + ROUNDS_BETWEEN
+      return until('makes progress', () => state.rounds >= wanted)
+    },
+    /** Ends the process between two rounds, and returns the values that it wrote. */
+    async finish(how: 'close' | 'kill'): Promise<string[]> {
+      child.send('finish')
+      await until('finishes', () => state.isFinished)
+      if (how === 'kill') await kill(child)
+      else {
+        child.send('close')
+        expect(await waiting(`${name} closes`, exited)).toEqual([0, null])
+      }
+      return numbers(0, state.rounds).map((round) => `${name} ${round}`)
+    },
+  }
+  await service.progress()
+  return service
+}
+
+test.runIf(EARLIER !== undefined)(
+  'processes of the last release and of this build share a log through deploys and rollbacks, with either as the owner',
+  async () => {
+    const directory = temporaryDirectory()
+    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: '@walrus-log/actors' }
+    const mailed = new Set<string>()
+    const written: string[] = []
+    let owner = await startService(entries.earlier, directory, 'earlier-first', mailed)
+    for (const how of ['close', 'kill'] as const) {
+      for (const build of ['present', 'earlier'] as const) {
+        const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed)
+        await owner.progress()
+        expect(next.state.isOwner).toBe(false)
+        written.push(...(await owner.finish(how)))
+        await next.until('becomes the owner', () => next.state.isOwner)
+        await next.progress()
+        owner = next
+      }
+    }
+    const walrus = await openShared(directory)
+    written.push(...(await owner.finish('close')))
+
+    const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
+    await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
+    await orders.consumer('mail', { follow: false }).each(({ value }) => void mailed.add(value!))
+    written.sort()
+    expect([...mailed].sort()).toEqual(written)
+    for (const name of ['orders', 'invoices', 'debits', 'credits', 'due'])
+      await expect
+        .poll(async () => (await valuesOf(await walrus.topic(name))).sort(), { message: name })
+        .toEqual(written)
   },
 )
