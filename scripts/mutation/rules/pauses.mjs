@@ -11,4 +11,9 @@ export const PAUSE_RULES = [
     '«this.#clock».after(SESSION_TIMEOUT_MS',
     'this.#options.machine',
   ]),
+  coordinator('honors the claims that were waiting', 'grants wait for the claims that have arrived', [
+    'groups/coordinator',
+    'Promise.all(«this.#claims»)',
+    '[]',
+  ]),
 ]

@@ -94,6 +94,8 @@ export class GroupCoordinator {
   readonly #clock: RunningClock
   readonly #groups = new Map<string, Group>()
   readonly #members = new Map<number, Member>()
+  /** The claims that have arrived, and are not in their groups yet. */
+  readonly #claims = new Set<Promise<void>>()
   readonly #gauge: PoolGauge | undefined
   readonly #questions: MemberQuestions
   #calls = 0
@@ -197,13 +199,17 @@ export class GroupCoordinator {
     }
     this.#members.set(state.id, member)
     this.#gauge?.check()
-    void this.#unlessKafka(state, () => this.#enter(state, partitions, member)).then(
+    const entered = this.#unlessKafka(state, () => this.#enter(state, partitions, member)).then(
       () => member.wake(),
       (error) => {
         member.failure = error
         member.wake()
       },
     )
+    if (state.shares !== null) {
+      this.#claims.add(entered)
+      void entered.then(() => this.#claims.delete(entered))
+    }
     return member
   }
 
@@ -291,7 +297,8 @@ export class GroupCoordinator {
         log: cursors,
         key,
         partitions,
-        claimed,
+        // If this coordinator was slow to start, the time is up, and the first claimant would be granted the partitions of the others.
+        claimed: claimed?.then(async () => void (await Promise.all(this.#claims))),
         endsOf: (partition) => endsOf(topic, partition),
         settle: this.#options.settle,
         notify: (_start, id) => this.#members.get(id)?.wake(),

@@ -40,6 +40,7 @@ class Group {
   readonly #partitions: number
   readonly coordinator: GroupCoordinator
   readonly table = new CursorTable()
+  catchUp = async (): Promise<void> => {}
   endsOf = async (): Promise<OffsetBounds> => ENDS
 
   constructor(partitions: number) {
@@ -51,7 +52,7 @@ class Group {
     this.#partitions = partitions
     this.coordinator = new GroupCoordinator({
       machine: this.#clock,
-      cursors: { table, write, catchUp: async () => {} },
+      cursors: { table, write, catchUp: () => this.catchUp() },
       claimed: Promise.resolve(),
       endsOf: () => this.endsOf(),
     })
@@ -174,6 +175,21 @@ describe('a group coordinator', () => {
     group.suspend(12 * SESSION_TIMEOUT_MS)
     await group.pass(2 * SESSION_TIMEOUT_MS)
     expect(members.map(({ told }) => told!.shares)).toEqual(shares)
+  })
+
+  test('honors the claims that were waiting for it, even if its start took longer than the wait for claims', async () => {
+    const group = new Group(2)
+    // Each claim reads the commits that have arrived since the last one did.
+    let reads = 0
+    group.catchUp = () => group.sleep(10 * ++reads)
+    const claims = [0, 1].map((partition) => {
+      const share = { partition, generation: 1, offset: 0, isRevoked: false }
+      group.table.maybeTake({ group: 'g', topic: 't', createdMs: 1, ...share, version: partition })
+      return { ...NEWCOMER, id: partition, shares: [share] }
+    })
+    const told = Promise.all(claims.map((claim) => group.coordinator.attend(claim, 2)))
+    await group.pass(LONG_POLL_MS)
+    expect((await told).map((attendance) => attendance!.shares)).toEqual(claims.map(({ shares }) => shares))
   })
 
   test('removes a dead member, and no other, even if it is always late', async () => {
