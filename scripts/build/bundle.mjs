@@ -26,6 +26,7 @@ const SHARED_ENTRIES = [
   'log/transaction/closed-batches.js',
   'log/host/event-warnings.js',
   'log/record-parts.js',
+  'runtime/async-context.js',
   'runtime/schema.js',
   'log/raw/raw-log.js',
   'log/raw/served-log.js',

@@ -13,12 +13,16 @@ for (const symbol of Object.getOwnPropertySymbols(emptyContext)) {
   if (/store|frame/i.test(symbol.description ?? '')) Reflect.deleteProperty(emptyContext, symbol)
 }
 
+const MANUAL_DESTROY = { requireManualDestroy: true }
+const newContext = (): AsyncResource => new AsyncResource('WALRUS', MANUAL_DESTROY).emitDestroy()
+
 /**
  * Runs shared code in an empty async context. It would otherwise inherit the context of the code that woke it, and a handler could see
  * another request's data in an `AsyncLocalStorage`.
  */
 export function inNoContext<Result>(call: () => Result): Result {
-  return emptyContext.runInAsyncScope(simulation.bind(call))
+  // Before Node 24, `enterWith` changes the running resource for good, so `call` must not run in `emptyContext` itself.
+  return emptyContext.runInAsyncScope(newContext).runInAsyncScope(simulation.bind(call))
 }
 
 /** Calls the user's listener. If it throws, the error is rethrown in a microtask so that the caller is not interrupted. */

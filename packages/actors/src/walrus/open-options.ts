@@ -1,6 +1,7 @@
 import { checkOptions } from '@walrus-log/core'
 import type { LogEvent } from '../log/shared/events.js'
 import { type LogOptions, logOptions } from '../log/shared/options.js'
+import { inNoContext } from '../runtime/async-context.js'
 import * as z from '../runtime/schema.js'
 import type { ActorSystemEvent } from '../system/events.js'
 import { type LogActorsOptions, logActorsOptions } from '../system/system-options.js'
@@ -29,4 +30,12 @@ const openOptions = z.later(() =>
 
 export type FilledOpenOptions = z.Filled<typeof openOptions>
 
-export const checkOpenOptions = (options: OpenOptions): FilledOpenOptions => checkOptions(openOptions(), options)
+export function checkOpenOptions(options: OpenOptions): FilledOpenOptions {
+  const filled = checkOptions(openOptions(), options)
+  const { store } = filled
+  if (typeof store !== 'object' || typeof store?.credentials !== 'function') return filled
+  // It would otherwise run for ever in the async context of the request that opened the log.
+  const provide = store.credentials
+  const credentials: typeof provide = (...args) => inNoContext(() => provide(...args))
+  return { ...filled, store: { ...store, credentials } }
+}

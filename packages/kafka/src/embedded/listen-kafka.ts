@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import type { Walrus, WalrusHandle } from '@walrus-log/actors'
 import type { LogOwnership } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import { inNoContext } from '@walrus-log/actors/internal/runtime/async-context.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {
   decodeError,
@@ -84,7 +85,7 @@ async function listenOn(
         listening = message
         resolve(undefined)
       } else if (message.type === 'not-started') failure = decodeError(message.error)
-      else void serve(thread, hooks, message)
+      else void inNoContext(() => serve(thread, hooks, message))
     })
   })
   const end = await Promise.race([started, thread.ended])
@@ -155,7 +156,7 @@ async function serve(thread: StartedThread, hooks: Hooks, message: FromListener)
 
 function report({ onEvent }: Hooks, event: KafkaEvent): void {
   try {
-    if (onEvent !== undefined) onEvent(event)
+    if (onEvent !== undefined) inNoContext(() => onEvent(event))
     else if (event.type !== 'refused') warn(event.type === 'failed' ? 'has stopped' : 'had an error', event.error)
   } catch (error) {
     warn('has an onEvent that threw', asError(error))

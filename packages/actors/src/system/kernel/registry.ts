@@ -1,4 +1,5 @@
 import { internStrings, OpenRequests, WalrusError } from '@walrus-log/core'
+import { inNoContext } from '../../runtime/async-context.js'
 import { type Address, addressKey, isSameAddress } from './address.js'
 import { checkActorName, checkFunction, checkText } from './checks.js'
 import { control, FIND, FOUND, NAME_CHANGED, REGISTER, REGISTERED, SUBSCRIBE, UNSUBSCRIBE } from './control.js'
@@ -94,7 +95,7 @@ export class NameRegistry {
   /** An error from the subscriber becomes an unhandled rejection, and does not reach the code that changed the name. */
   #callSubscriber(subscription: number, ref: Ref | undefined): void {
     try {
-      this.#subscriptions.get(subscription)?.(ref)
+      inNoContext(() => this.#subscriptions.get(subscription)?.(ref))
     } catch (error) {
       void Promise.reject(error)
     }
