@@ -27,6 +27,14 @@ export function alreadyDone(method: string): WalrusError {
   )
 }
 
+/** For an entity that may run in another process. */
+export function unknownHandlerError(method: string): WalrusError {
+  return new WalrusError(
+    'UNKNOWN_MESSAGE',
+    `the entity has no handler '${method}'; during a deploy, an older process may have the entity: deploy a new handler to every process before any sends to it`,
+  )
+}
+
 export function mailboxFullError(method: string, bytesMax: number): WalrusError {
   return new WalrusError(
     'MAILBOX_FULL',

@@ -1,4 +1,4 @@
-import { invalidOption, WalrusError } from '@walrus-log/core'
+import { type FailureWarnings, invalidOption, WalrusError } from '@walrus-log/core'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import { entityAttributes, traceAsk } from '../../runtime/tracing/messages.js'
 import { PromiseReplyTarget, type ReplyTarget } from '../../system/kernel/asks.js'
@@ -16,6 +16,7 @@ import type { EntityRoute, SendOptions } from './route.js'
 interface RefOwner {
   readonly topic: string
   readonly routes: PartitionRoutes
+  readonly warnings: FailureWarnings
   readonly takesMessages: boolean
 }
 
@@ -105,9 +106,12 @@ export class KeyRef implements EntityRef<object> {
       resolve: () => {},
       reject: (error) => {
         const { code, field } = error as Partial<WalrusError>
-        // Skip these errors: the entity's thread already counts unknown messages, and an answer error means that the handler ran.
-        if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
-        const { topic, routes } = this.#senders
+        // The handler has run.
+        if (field === 'answer') return
+        const { topic, routes, warnings } = this.#senders
+        // The entity's thread counts the message, but that thread may be in another process.
+        if (code === 'UNKNOWN_MESSAGE')
+          return warnings.warn('tell', `a tell to an entity of ${topic} was dropped`, error)
         routes.kernel.deadLetters.add('stopped', method)
         if (code !== 'CLOSED') routes.kernel.reportUnnoticed('failed', `/entities:${topic}/${this.key}`, toError(error))
       },

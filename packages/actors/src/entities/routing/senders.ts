@@ -1,10 +1,12 @@
-import { invalidOption, WalrusError } from '@walrus-log/core'
+import { FailureWarnings, invalidOption, WalrusError } from '@walrus-log/core'
 import { isInEntity } from '../../journal/tracing.js'
 import type { Topic } from '../../log/topic.js'
+import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import type { Subscription } from '../../subscription/subscription.js'
 import { checkNames } from '../../system/kernel/checks.js'
 import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
 import { ASK_OPTIONS, type AskOptions } from '../../system/kernel/ref.js'
+import { WARNING_CODE } from '../entity-type.js'
 import { DELETE_METHOD } from '../storage/deleted.js'
 import { RUN_METHOD } from '../storage/reminder-set.js'
 import type { Entities, EntitySubscribeOptions } from './entity-ref.js'
@@ -17,6 +19,7 @@ export class Senders implements Entities<object> {
   readonly kind = 'walrus-entities'
   readonly topic: string
   readonly routes: PartitionRoutes
+  readonly warnings = new FailureWarnings({ code: WARNING_CODE, emit: emitWarning })
   readonly #stop: () => Promise<unknown>
   #closing: Promise<void> | undefined
   #hasClosed = false
