@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { backoffMs, isDenial, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
+import { backoffMs, type FailureWarnings, isDenial, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
 import type { Consumer } from '../../log/groups/consumer.js'
 import { partitionSignalOf } from '../../log/groups/each/call-signals.js'
 import {
@@ -40,6 +40,7 @@ import type { SendOptions } from './route.js'
 export interface SubscribedEntities {
   readonly topic: string
   readonly routes: { readonly kernel: Kernel }
+  readonly warnings: FailureWarnings
   get(key: string): {
     send(method: string, args: unknown[], mark: DeduplicationKey, options: SendOptions, replyTo: ReplyTarget): void
   }
@@ -121,7 +122,11 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     if (topic.parts.client.isForwarded) markAsForwarder(this.#deliver)
     const removeAbortListener = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer
-      .each(this.#deliver, { ...limits, order: 'key', retryMs: withLongestPause(ifWorthRetrying(pauseMs), pauseMsMax) })
+      .each(this.#deliver, {
+        ...limits,
+        order: 'key',
+        retryMs: withLongestPause(this.#ifWorthRetrying(pauseMs), pauseMsMax),
+      })
       .catch((error) => {
         if (error !== this.#stopping.signal.reason) throw error
       })
@@ -131,6 +136,23 @@ export class EntitySubscription<Value> implements Subscription<Value> {
       )
       .finally(removeAbortListener)
     if (signal?.aborted) void this.stop()
+  }
+
+  #ifWorthRetrying(pauseMs: RetryPause): RetryPause {
+    return (attempt, error) => {
+      const { code, cause } = error as Partial<WalrusError>
+      // The record is not at fault, so it is left for the group's next consumer.
+      if (code === 'CLOSED') throw error
+      if (isDenial(error)) throw error
+      if (code === 'UNKNOWN_OUTCOME' && isDenial(cause)) throw cause
+      if (code === 'UNKNOWN_MESSAGE') {
+        const what = `group ${this.group} cannot deliver records of ${this.#topic.name} to entities of ${this.#entities.topic}`
+        this.#entities.warnings.warn('record', what, error)
+        // If other processes run the type too, the entity may move to one that has the handler.
+        if (!this.#topic.parts.client.isForwarded) return undefined
+      }
+      return code === 'INVALID_ARGUMENT' || code === 'RECORD_TOO_LARGE' ? undefined : pauseMs(attempt, error)
+    }
   }
 
   stats(): SubscriptionStats {
@@ -196,18 +218,6 @@ function defaultPause(hasDeadLetters: boolean): RetryPause {
     const endsThread = hasDeadLetters && attempt > 1 && interruptionCauseOf(error) === 'thread'
     if (endsThread || systemErrorCode(error) === 'HANDLER_CRASHED') return undefined
     return backoffMs(attempt - 1, PAUSE_MS, PAUSE_MS_MAX)
-  }
-}
-
-function ifWorthRetrying(pauseMs: RetryPause): RetryPause {
-  return (attempt, error) => {
-    const { code, cause } = error as Partial<WalrusError>
-    // The record is not at fault, so it is left for the group's next consumer.
-    if (code === 'CLOSED') throw error
-    if (isDenial(error)) throw error
-    if (code === 'UNKNOWN_OUTCOME' && isDenial(cause)) throw cause
-    const isPermanent = code === 'INVALID_ARGUMENT' || code === 'UNKNOWN_MESSAGE' || code === 'RECORD_TOO_LARGE'
-    return isPermanent ? undefined : pauseMs(attempt, error)
   }
 }
 

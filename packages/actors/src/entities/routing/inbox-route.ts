@@ -4,7 +4,7 @@ import type { Alarm } from '../../runtime/timer-queue.js'
 import type { ReplyTarget } from '../../system/kernel/asks.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
 import { isActorRef } from '../../system/kernel/ref.js'
-import { isOutage } from '../entity-errors.js'
+import { isOutage, unknownHandlerError } from '../entity-errors.js'
 import { encodeInPool, warn } from '../entity-type.js'
 import type { EntityLog, EntityPartition, SharedWriter, StoredRecord } from '../storage/entity-log.js'
 import type { AnswerHeaders } from '../storage/entity-state.js'
@@ -14,6 +14,7 @@ import type { DeduplicationKey, InboxHeaders, InboxValue } from './messages.js'
 import { EntityCall, EntityRoute } from './route.js'
 
 class InboxCall extends EntityCall implements LocalRecord {
+  method = ''
   keyBytes!: Uint8Array
   value!: Uint8Array
   isNested = false
@@ -27,7 +28,8 @@ class InboxCall extends EntityCall implements LocalRecord {
   handedIn: number | undefined
 
   override reject(error: unknown): void {
-    super.reject((this.route as InboxRoute).explain(error))
+    const isUnknown = (error as Partial<WalrusError> | undefined)?.code === 'UNKNOWN_MESSAGE'
+    super.reject(isUnknown ? unknownHandlerError(this.method) : (this.route as InboxRoute).explain(error))
   }
 
   onStored(): void {
@@ -111,6 +113,7 @@ export class InboxRoute extends EntityRoute {
     if (ref >= 0)
       throw invalidOption(`args[${ref}]`, 'a value that another process can use (not a ref)', args[ref], method)
     const call = new InboxCall(this, replyTo)
+    call.method = method
     call.keyBytes = Buffer.from(key)
     call.isRecord = typeof mark === 'object'
     call.isNested = isInEntity()
