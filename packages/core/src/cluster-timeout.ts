@@ -24,9 +24,12 @@ export function clusterTimeoutError(
   const who = names.length === 0 ? `node ${last} does` : `nodes ${names.join(', ')} and ${last} do`
   const reason = last === undefined ? 'all nodes answer, but too few of them can write' : `${who} not answer`
   const wrongCluster = missing.meetsOtherCluster ? ', and an address of this cluster leads to another cluster' : ''
-  const outcome = isInDoubt ? 'may or may not have succeeded' : 'was not done'
-  return new WalrusError(
-    isInDoubt ? 'UNKNOWN_OUTCOME' : 'NO_QUORUM',
-    `${what} ${outcome}, because ${reason}${wrongCluster}; check 'walrus cluster status', then ${remedy}`,
-  )
+  return outageError(what, `${reason}${wrongCluster}; check 'walrus cluster status', then ${remedy}`, isInDoubt)
+}
+
+/** For a call that has timed out. The cause of an `UNKNOWN_OUTCOME` tells an outage from a failing disk. */
+export function outageError(what: string, reason: string, isInDoubt: boolean): WalrusError {
+  if (!isInDoubt) return new WalrusError('NO_QUORUM', `${what} was not done, because ${reason}`)
+  const cause = new WalrusError('NO_QUORUM', 'the call got no answer in time')
+  return new WalrusError('UNKNOWN_OUTCOME', `${what} may or may not have succeeded, because ${reason}`, { cause })
 }

@@ -1,4 +1,4 @@
-import { WalrusError, type WalrusErrorCode } from './errors.js'
+import { CAUSES_MAX, WalrusError, type WalrusErrorCode } from './errors.js'
 import { errorsOf, fieldsOf, isError } from './is-error.js'
 
 /** An error serialized for another thread or a socket. `postMessage` and comlink would drop `code` and other own properties. */
@@ -12,9 +12,6 @@ export interface EncodedError {
   /** Set for an `AggregateError`. */
   errors?: EncodedError[]
 }
-
-/** The maximum depth of a chain of causes. A limit is needed because the chain may be cyclic. */
-const DEPTH_MAX = 8
 
 /** Encodes an error with its code, own fields and causes. */
 export function encodeError(error: unknown, depth = 0): EncodedError {
@@ -38,10 +35,10 @@ function encode(error: unknown, depth: number): EncodedError {
     stack: typeof error.stack === 'string' ? error.stack : undefined,
     code: typeof code === 'string' ? code : undefined,
     details,
-    cause: error.cause !== undefined && depth < DEPTH_MAX ? encodeError(error.cause, depth + 1) : undefined,
+    cause: error.cause !== undefined && depth < CAUSES_MAX ? encodeError(error.cause, depth + 1) : undefined,
     // There may be many inner errors, so each keeps only one cause and no inner errors of its own.
     ...(errors !== undefined &&
-      depth < DEPTH_MAX - 1 && { errors: errors.map((one) => encodeError(one, DEPTH_MAX - 1)) }),
+      depth < CAUSES_MAX - 1 && { errors: errors.map((one) => encodeError(one, CAUSES_MAX - 1)) }),
   }
 }
 

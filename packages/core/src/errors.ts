@@ -36,6 +36,7 @@ export type WalrusErrorCode =
   | 'NOT_CONNECTED'
   | 'NO_QUORUM'
   | 'BUNDLED'
+  | 'PACKAGE_MISSING'
   | 'UNAUTHENTICATED'
   | 'FORBIDDEN'
   | 'UNTRUSTED_NODE'
@@ -133,6 +134,9 @@ export function isDiskFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(error))
 }
 
+/** How many causes of an error are followed. A limit is needed because the chain may be cyclic. */
+export const CAUSES_MAX = 8
+
 const FILES_NEEDED = 'too many files are open; raise the limit (`ulimit -n`) or close some'
 
 /** Advice, matched against a system error's code and message. If a worker fails to start, the code appears only in the message. */
@@ -140,7 +144,7 @@ const REMEDIES: readonly [RegExp, string][] = [
   [/EMFILE|ENFILE/, FILES_NEEDED],
   [
     /MODULE_NOT_FOUND|Cannot find module/,
-    "a file is missing; in a bundle keep the package external (Next.js: serverExternalPackages: ['walrus-log'])",
+    "a file of the package is missing; let its installation finish, and in a bundle keep the package external (Next.js: serverExternalPackages: ['walrus-log'])",
   ],
   [/EAGAIN/, 'too many threads are running; raise the limit (`ulimit -u`, or the container limit) or stop some'],
   [
@@ -153,6 +157,20 @@ const REMEDIES: readonly [RegExp, string][] = [
 export function remedyFor(cause: unknown): string {
   const words = `${systemErrorCode(cause)} ${isError(cause) ? cause.message : cause}`
   return REMEDIES.find(([pattern]) => pattern.test(words))?.[1] ?? 'see the cause'
+}
+
+/** `RESOURCE_EXHAUSTED` is not among them, because it also reports the log's own limits. Its cause tells the two apart. */
+const PROCESS_FAULTS =
+  /^(EMFILE|EACCES|EPERM|ENOMEM|PACKAGE_MISSING|(ERR_)?MODULE_NOT_FOUND|ERR_WORKER_(INIT_FAILED|OUT_OF_MEMORY))$/
+/** V8 gives no code to these. */
+const FAILED_ALLOCATION = /^(WebAssembly\.\w+\(\): .*memory|Array buffer allocation failed)/i
+
+/** Whether the error, or one of its causes, is a lack of descriptors, threads, memory, rights or code. Another process may not have it. */
+export function isFaultOfProcess(error: unknown, depth = 0): boolean {
+  const { name, message, cause } = (error ?? {}) as Partial<Error>
+  if (PROCESS_FAULTS.test(systemErrorCode(error))) return true
+  if (name === 'RangeError' && FAILED_ALLOCATION.test(String(message))) return true
+  return cause !== undefined && depth < CAUSES_MAX && isFaultOfProcess(cause, depth + 1)
 }
 
 /** The error for a call whose thread failed to start or ran out of memory. */

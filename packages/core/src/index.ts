@@ -35,7 +35,7 @@ export {
 } from './calls.js'
 export { checkOptions, invalidOption, optionOrAlias, unknownOption, unreadableOptions } from './check-options.js'
 export { type Clock, TIMER_MS_MAX, type Timer } from './clock.js'
-export { clusterTimeoutError, type MissingNodes } from './cluster-timeout.js'
+export { clusterTimeoutError, type MissingNodes, outageError } from './cluster-timeout.js'
 export {
   type CompactionOptions,
   type CompactionPass,
@@ -159,6 +159,7 @@ export { decodeError, type EncodedError, encodeError } from './error-codec.js'
 export {
   assert,
   isDiskFull,
+  isFaultOfProcess,
   isWalrusError,
   remedyFor,
   systemErrorCode,
@@ -422,11 +423,13 @@ export { BoundedFileSystem } from './storage/bounded-file-system.js'
 export {
   type DirectoryLock,
   fileIdOf,
+  hasUnreliableLocks,
   isDirectoryShared,
   isSharedLock,
   LOCK_FILE,
   lockDirectory,
   lockTemporaryFile,
+  type OwnerLock,
   ownSharedDirectory,
   SHARED_FOLDER,
   shareDirectory,

@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs'
-import { WalrusError } from '@walrus-log/core'
+import { closeSync, existsSync, openSync } from 'node:fs'
+import { systemErrorCode, WalrusError, withCode } from '@walrus-log/core'
 
 /** Defined only in a webpack bundle. Webpack gives a module the URL of its source file, so checking for nearby files would be misleading. */
 declare const __webpack_require__: unknown
@@ -15,9 +15,20 @@ function hasOwnFiles(): boolean {
   }
 }
 
+/** A bundle never has the files. An installation loses them for a while during `npm ci`, and for good when an old release is removed. */
+const hadOwnFiles = hasOwnFiles()
+
+function missingError(cause: unknown): WalrusError {
+  return new WalrusError(
+    'PACKAGE_MISSING',
+    `files of the package walrus-log are missing, as during \`npm ci\` (${(cause as Error).message}); call again once they are back. If the error stays, restart process ${process.pid}`,
+    { cause },
+  )
+}
+
 /** Throws `BUNDLED` if the package was bundled. Every thread starts from a file of this package, and bundlers leave those files out. */
 function requireOwnFiles(): void {
-  if (hasOwnFiles()) return
+  if (hadOwnFiles || hasOwnFiles()) return
   throw new WalrusError(
     'BUNDLED',
     'walrus-log starts threads from files of its own, which this bundle lacks; keep the package external: ' +
@@ -35,8 +46,39 @@ export const partsLoaded = (): Promise<unknown> => last
 export function loadPart<Part>(load: () => Promise<Part>): Promise<Part> {
   const loading = last.then(() => {
     requireOwnFiles()
-    return load()
+    return load().catch((error) => {
+      throw systemErrorCode(error) === 'ERR_MODULE_NOT_FOUND' ? missingError(error) : error
+    })
   })
   last = loading.catch(() => {})
   return loading
 }
+
+/** How many file descriptors must be free. This is more than a module and its dependencies open at once. */
+const FILES_FREE_MIN = 32
+
+function descriptorsError(): unknown {
+  const files: number[] = []
+  try {
+    for (let file = 0; file < FILES_FREE_MIN; file++) files.push(openSync(process.execPath, 'r'))
+  } catch (error) {
+    // Other errors say nothing: an upgrade of Node may have removed that file.
+    if (['EMFILE', 'ENFILE'].includes(systemErrorCode(error))) return withCode(error)
+  } finally {
+    for (const file of files) closeSync(file)
+  }
+  return undefined
+}
+
+/**
+ * Like `loadPart`, in a process that may have run for a long time. Node never retries an import that ran out of file descriptors, so this
+ * first checks that enough are free, and throws `RESOURCE_EXHAUSTED` otherwise.
+ */
+export async function loadLater<Part>(load: () => Promise<Part>): Promise<Part> {
+  const error = descriptorsError()
+  if (error !== undefined) throw error
+  return loadPart(load)
+}
+
+/** Whether this process has the files and descriptors to load parts and start threads. */
+export const canLoadParts = (): boolean => hasOwnFiles() && descriptorsError() === undefined

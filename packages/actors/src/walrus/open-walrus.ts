@@ -20,7 +20,6 @@ import { unlessAbortedInOutage } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
 import { notifyHostOnExit } from '../log/host/ended-threads.js'
 import { connectToHost, type HostConnection } from '../log/host/host-connection.js'
-import { loadLater } from '../log/host/load-later.js'
 import { copyLogHandle } from '../log/host/log-handle.js'
 import type { LogHost } from '../log/host/log-host.js'
 import { type PublishedStats, readPublishedStats } from '../log/host/published-stats.js'
@@ -41,7 +40,7 @@ import { Topic } from '../log/topic.js'
 import type { TransactionClient } from '../log/transaction/transaction-client.js'
 import type { Transaction } from '../log/transaction/transaction-options.js'
 import { KeepAlive } from '../runtime/lanes/doorbell.js'
-import { loadPart } from '../runtime/load-part.js'
+import { loadLater, loadPart } from '../runtime/load-part.js'
 import { simulation } from '../runtime/simulation.js'
 import { openKnown, subscribe } from '../subscription/subscribe.js'
 import type { Subscription } from '../subscription/subscription.js'
@@ -365,14 +364,17 @@ export class OpenWalrus extends Walrus {
   }
 
   async #entityTypes(): Promise<EntityTypes> {
-    const [{ EntityTypes }] = await Promise.all([loadPart(() => import('../entities/open-entities.js')), this.actors()])
+    const [{ EntityTypes }] = await Promise.all([
+      loadLater(() => import('../entities/open-entities.js')),
+      this.actors(),
+    ])
     this.#client.requireAccepting()
     this.#loadedEntityTypes ??= new EntityTypes(this, this.#actors.kernel)
     return this.#loadedEntityTypes
   }
 
   async storedEntities(topic: string): Promise<StoredEntities> {
-    const { openStoredEntities } = await loadPart(() => import('../entities/storage/stored-entities.js'))
+    const { openStoredEntities } = await loadLater(() => import('../entities/storage/stored-entities.js'))
     return openStoredEntities(this, topic, async (change) => (await this.#entityTypes()).change(topic, change))
   }
 

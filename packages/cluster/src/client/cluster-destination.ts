@@ -69,6 +69,7 @@ import { Heartbeats } from './heartbeats.js'
 import { LeaderCache, type PartitionRef } from './leader-cache.js'
 import { isTransient, NodeConnections } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
+import { mayChangeTopic } from './topic-changes.js'
 
 /** The delay before the first retry. It is short, because usually the lease has just moved to another node. */
 const RETRY_MS_MIN = 5
@@ -204,7 +205,8 @@ export class ClusterDestination implements Destination {
   }
 
   async openTopic(name: string, request: TopicRequest, create = true): Promise<OpenedTopic> {
-    const config = await this.#callAny({ what: `opening topic ${name}` }, (node) =>
+    const options = { what: `opening topic ${name}`, isChange: mayChangeTopic(name, request, create) }
+    const config = await this.#callAny(options, (node) =>
       create ? node.openTopic(name, request) : openExistingTopic(node, name, request),
     )
     const { partitions, createdMs } = config
@@ -272,8 +274,9 @@ export class ClusterDestination implements Destination {
   /** Each partition raises the producer's epoch. The highest of these epochs is then applied to all partitions. */
   async openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)
+    const options = { what: `opening the producerId ${JSON.stringify(name)}`, isChange: true }
     const open = (partition: DistantPartition, epochMin: number) =>
-      this.#callLeader(partition, (leader, key) => leader.openProducer(key, id, epochMin))
+      this.#callLeader(partition, (leader, key) => leader.openProducer(key, id, epochMin), options)
     let opened = await Promise.all(partitions.map((partition) => open(partition, 1)))
     for (;;) {
       const epoch = maxOf(opened.map((one) => one.epoch))

@@ -38,7 +38,10 @@ export class MaintenanceQueue {
     ...args: Parameters<MaintenanceTasks[Name]>
   ): Promise<AnswerOf<MaintenanceTasks, Name>> {
     if (this.#isClosed) throw new WalrusError('CLOSED', 'this node is closing; try another node')
-    this.#threads ??= this.#machine.startMaintenanceThreads()
+    this.#threads ??= this.#machine.startMaintenanceThreads().catch((error) => {
+      this.#threads = undefined
+      throw error
+    })
     const stop = new Int32Array(new SharedArrayBuffer(4))
     const ended = this.#threads.then((threads) => threads.run({ call: ['call', 0, name, args], stop }))
     const running = { partition, stop, ended }

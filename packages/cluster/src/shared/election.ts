@@ -3,12 +3,13 @@ import {
   backoffMs,
   Calls,
   type DirectoryLock,
+  decodeError,
   systemErrorCode,
   type Timer,
   WalrusError,
 } from '@walrus-log/core'
 import { Owner, type OwnerEnd } from './owner.js'
-import { type Greeting, type OwnerCalls, VERSIONS, type Welcome, YIELD } from './protocol.js'
+import { CAN_OWN, type Greeting, type OwnerCalls, VERSIONS, type Welcome, YIELD } from './protocol.js'
 import type { Channel, SharedMachine } from './shared-machine.js'
 
 /** The pause between two searches for the owner. */
@@ -17,10 +18,10 @@ const SEARCH_MS_MAX = 50
 /** The pause after a failure. Until it ends, this process leaves the files to the others. */
 const FAILED_MS_MIN = 250
 const FAILED_MS_MAX = 5000
-/** After a failure, how long a preferred process lets another one be the owner. Each attempt interrupts all processes. */
-const RETRY_PREFERRED_MS_MIN = 5000
-const RETRY_PREFERRED_MS_MAX = 300_000
-/** How long a process leaves the files to a preferred one. */
+/** After a failure, how long a process neither asks nor offers to replace the owner. Each attempt interrupts all processes. */
+const RETRY_OWNING_MS_MIN = 5000
+const RETRY_OWNING_MS_MAX = 300_000
+/** How long a process leaves the files to the one for which the owner makes way. */
 const YIELD_MS = 1000
 
 /** Rejects the calls in flight when their connection ends. They may or may not have been carried out. */
@@ -66,7 +67,9 @@ export class Election {
   #terms = 0
   #failures = 0
   #mayOwnAtMs = 0
-  #retryPreferred: Timer | undefined
+  /** Whether the owner has dropped the last connection without a word, as it does without descriptors. */
+  #wasDropped = false
+  #retryOwning: Timer | undefined
   #isClosed = false
   #wake: () => void = () => {}
 
@@ -85,14 +88,11 @@ export class Election {
       } catch (error) {
         this.failure = error
         this.#mayOwnAtMs = machine.nowMs() + backoffMs(this.#failures, FAILED_MS_MIN, FAILED_MS_MAX)
-        this.#retryPreferred?.cancel()
-        this.#retryPreferred = machine.after(
-          backoffMs(this.#failures++, RETRY_PREFERRED_MS_MIN, RETRY_PREFERRED_MS_MAX),
-          () => {
-            this.#retryPreferred = undefined
-            this.prefer(this.isPreferred)
-          },
-        )
+        this.#retryOwning?.cancel()
+        this.#retryOwning = machine.after(backoffMs(this.#failures++, RETRY_OWNING_MS_MIN, RETRY_OWNING_MS_MAX), () => {
+          this.#retryOwning = undefined
+          this.prefer(this.isPreferred)
+        })
         this.#options.onChanged()
         await this.#pause(SEARCH_MS_MAX)
       }
@@ -111,8 +111,10 @@ export class Election {
     const { machine } = this.#options
     const lock = this.isFenced || machine.nowMs() < this.#mayOwnAtMs ? undefined : this.#tryToOwn()
     if (lock !== undefined) return this.#own(lock)
-    const channel = await machine.connect()
-    return channel !== undefined && this.#use(channel, false)
+    const channel = await machine.connect(this.#wasDropped && this.#canOwn())
+    const wasAccepted = channel !== undefined && (await this.#use(channel, false))
+    this.#wasDropped = channel !== undefined && !wasAccepted
+    return wasAccepted
   }
 
   #tryToOwn(): DirectoryLock | undefined {
@@ -129,14 +131,15 @@ export class Election {
     const { machine } = this.#options
     const owner = new Owner(machine, lock, `${machine.process}/${++this.#terms}`)
     this.#owner = owner
-    this.#retryPreferred?.cancel()
-    this.#retryPreferred = undefined
+    this.#retryOwning?.cancel()
+    this.#retryOwning = undefined
     const [client, server] = channelPair()
     owner.accept(server, true)
     const [end] = await Promise.all([owner.ended, this.#use(client, true)])
     this.#owner = undefined
-    if (owner.log !== undefined) this.#failures = 0
-    if (end.reason === 'failed') throw end.error
+    // If all processes have the same fault, the growing pause keeps them from passing the files around.
+    if (owner.log !== undefined && end.reason !== 'unwell') this.#failures = 0
+    if (end.reason === 'failed' || end.reason === 'unwell') throw end.error
     return true
   }
 
@@ -148,12 +151,15 @@ export class Election {
     this.locked = undefined
     return new Promise((resolve, reject) => {
       const welcome = (answer: Welcome): void => {
-        if (!('version' in answer)) return reject(incompatible(answer.pid, answer.versions))
+        if (!('version' in answer))
+          return reject(answer.refusal ? decodeError(answer.refusal) : incompatible(answer.pid, answer.versions))
         this.link = { calls, channel, pid: answer.pid, version: answer.version, isOwn }
         onChanged()
       }
       const receive = (message: unknown): void => {
         if (this.link?.channel !== channel) welcome(message as Welcome)
+        else if ((message as unknown[])[0] === CAN_OWN[0])
+          calls.ask(undefined, 'canOwn', this.#canOwn()).catch(() => {})
         else if ((message as unknown[])[0] !== YIELD[0]) calls.receive(message as AnswerMessage)
         else if (!this.#asksToOwn) this.#mayOwnAtMs = Math.max(this.#mayOwnAtMs, machine.nowMs() + YIELD_MS)
       }
@@ -176,7 +182,12 @@ export class Election {
 
   /** A process that has just failed to open the files must not make a working owner give them up. */
   get #asksToOwn(): boolean {
-    return this.isPreferred && this.#retryPreferred === undefined && !this.isFenced
+    return this.isPreferred && this.#retryOwning === undefined && !this.isFenced
+  }
+
+  #canOwn(): boolean {
+    const isWilling = this.#retryOwning === undefined && !this.isFenced && !this.#isClosed
+    return isWilling && this.#options.machine.canOwn?.() !== false
   }
 
   /** The owner's process id, or 0 if there is none. */
@@ -193,7 +204,7 @@ export class Election {
   /** Rejects if this process is the owner, and cannot close the files cleanly. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#retryPreferred?.cancel()
+    this.#retryOwning?.cancel()
     this.#wake()
     let end: OwnerEnd | undefined
     if (this.#owner === undefined) this.#channel?.close()

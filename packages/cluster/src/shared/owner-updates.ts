@@ -66,7 +66,7 @@ export class OwnerUpdates implements SharedCalls {
     const error = encodeError(election.failure)
     if (!this.#hasJoined || error.message === this.#failure) return
     this.#failure = error.message
-    const event = { type: 'task-failed', task: 'taking over the shared log', error }
+    const event = { type: 'task-failed', task: 'owning the shared log', error }
     this.#add({ events: [event as SentEvent], topics: [] })
   }
 

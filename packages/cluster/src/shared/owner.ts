@@ -1,14 +1,18 @@
 import type { OwnedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { LogEvent } from '@walrus-log/actors/internal/log/shared/events.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import { type DirectoryLock, encodeError, type Timer } from '@walrus-log/core'
+import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
 import { OwnerGroups } from './owner-groups.js'
-import { commonVersion, isGreeting, VERSIONS, type Welcome, YIELD } from './protocol.js'
+import { commonVersion, isGreeting, PROCESSES_MAX, VERSIONS, type Welcome, YIELD } from './protocol.js'
 import { OwnerSession, type SessionOwner } from './session.js'
 import type { Channel, SharedMachine } from './shared-machine.js'
 
 /** How often the statistics are compared with those that the clients have. */
 const STATS_MS = 1000
+/** How long an unwell owner waits for a frozen process to say whether it could take over. */
+const SUCCESSOR_MS = 5000
+/** How long after a connection has ended its process's file is removed. An exiting process may hold that lock a little longer. */
+const SWEEP_MS = 2000
 
 /** Why a process is no longer the owner. */
 export type OwnerEnd =
@@ -16,6 +20,8 @@ export type OwnerEnd =
   | { reason: 'closed' | 'yielded'; error?: unknown }
   /** It could not open the files, or a writer failed for good. */
   | { reason: 'failed'; error: unknown }
+  /** It made way because of a fault of its own process. */
+  | { reason: 'unwell'; error: unknown }
 
 /**
  * One term of a process as the owner of a shared log. It has the files open, and answers the calls of every process, including its own.
@@ -40,6 +46,8 @@ export class Owner implements SessionOwner {
   #stopListening: (() => void) | undefined
   #statsTimer: Timer | undefined
   #statsText = ''
+  #sweepTimer: Timer | undefined
+  #seekingSuccessor: Promise<void> | undefined
   #onOpened!: (log: OwnedLog) => void
   #onEnding!: (end: OwnerEnd) => void
 
@@ -65,10 +73,12 @@ export class Owner implements SessionOwner {
       this.#stopListening = await this.#machine.listen(
         (channel) => this.accept(channel, false),
         () => void this.close({ reason: 'yielded' }),
+        (error, hasKnocked) => this.#onFailure(error, hasKnocked),
       )
       log = await this.#machine.openLog({
         lock: { release: () => this.#release() },
         onEvent: (event) => this.#onEvent(event),
+        onFailed: (error) => this.#onFailure(error),
         onTopicChanged: (topic) => {
           for (const session of this.#sessions()) session.topicChanged(topic)
         },
@@ -106,6 +116,7 @@ export class Owner implements SessionOwner {
     // Stop listening first, because that removes the socket's file, which could otherwise be the next owner's.
     this.#stopListening?.()
     this.#stopListening = undefined
+    this.#sweepTimer?.cancel()
     this.#lock.release()
     for (const channel of [...this.#channels.keys()]) channel.close()
   }
@@ -121,6 +132,11 @@ export class Owner implements SessionOwner {
         channel.send({ versions: VERSIONS, pid } satisfies Welcome)
         return channel.close()
       }
+      if (this.#sessions().length >= PROCESSES_MAX) {
+        // A client of version 1 would take the answer for a mismatch of versions.
+        if (version > 1) channel.send({ versions: VERSIONS, pid, refusal: encodeError(tooMany()) } satisfies Welcome)
+        return channel.close()
+      }
       session = new OwnerSession(this, channel, greeting, version, isOwn)
       this.#channels.set(channel, session)
       if (isOwn) this.#own = session
@@ -132,6 +148,7 @@ export class Owner implements SessionOwner {
       () => {
         this.#channels.delete(channel)
         session?.end()
+        this.#scheduleSweep()
       },
     )
   }
@@ -146,8 +163,50 @@ export class Owner implements SessionOwner {
     if (this.#own.isPreferred !== this.#wasPreferred) for (const session of sessions) session.stateChanged()
     this.#wasPreferred = this.#own.isPreferred
     if (this.#wasPreferred || !sessions.some(({ isPreferred }) => isPreferred)) return
-    for (const [channel, session] of this.#channels) if (session !== undefined) channel.send(YIELD)
-    void this.close({ reason: 'yielded' })
+    this.#makeWay({ reason: 'yielded' })
+  }
+
+  /** All processes but the `successor` and the preferred ones leave the lock alone for a moment. */
+  #makeWay(end: OwnerEnd, successor?: OwnerSession): void {
+    if (this.isClosing) return
+    for (const [channel, session] of this.#channels)
+      if (session !== undefined && session !== successor) channel.send(YIELD)
+    void this.close(end)
+  }
+
+  #onFailure(error: unknown, hasKnocked = false): void {
+    if (!isFaultOfProcess(error)) return
+    if (hasKnocked) void this.close({ reason: 'unwell', error })
+    else void this.maybeMakeWay(error)
+  }
+
+  /** Makes way for the first process that says that it can own the log. Otherwise stays, because what is open may still work. */
+  maybeMakeWay(fault: unknown): Promise<void> {
+    this.#seekingSuccessor ??= this.#findSuccessor().then((successor) => {
+      this.#seekingSuccessor = undefined
+      if (successor !== undefined) this.#makeWay({ reason: 'unwell', error: fault }, successor)
+    })
+    return this.#seekingSuccessor
+  }
+
+  #findSuccessor(): Promise<OwnerSession | undefined> {
+    return new Promise((resolve) => {
+      const timer = this.#machine.after(SUCCESSOR_MS, () => resolve(undefined))
+      const answers = this.#sessions().map(async (session) => (await session.canOwn()) && resolve(session))
+      void Promise.all(answers).then(() => resolve(void timer.cancel()))
+    })
+  }
+
+  #scheduleSweep(): void {
+    if (this.isClosing) return
+    this.#sweepTimer ??= this.#machine.after(SWEEP_MS, () => {
+      this.#sweepTimer = undefined
+      try {
+        this.#machine.consumers()
+      } catch {
+        // The next sweep removes these files too.
+      }
+    })
   }
 
   state(log: OwnedLog): OwnerState {
@@ -159,6 +218,7 @@ export class Owner implements SessionOwner {
     for (const session of this.#sessions()) session.report(sent as Parameters<OwnerSession['report']>[0])
     // A plain log would stay unusable until it is reopened. Here the next owner reopens it.
     if (event.type === 'writer-failed') void this.close({ reason: 'failed', error: event.error })
+    else this.#onFailure('error' in event ? event.error : event)
   }
 
   readonly #compareStats = (): void => {
@@ -168,3 +228,9 @@ export class Owner implements SessionOwner {
     this.#statsTimer = this.#machine.after(STATS_MS, this.#compareStats)
   }
 }
+
+const tooMany = (): WalrusError =>
+  new WalrusError(
+    'RESOURCE_EXHAUSTED',
+    `the shared log has reached its limit of ${PROCESSES_MAX} processes; close it in some of them, and open it only once in each`,
+  )

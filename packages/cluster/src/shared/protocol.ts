@@ -1,16 +1,24 @@
 // The messages on a shared log's socket, in the frames of the cluster's binary protocol:
 //
 //   client: `Greeting`
-//   owner:  `Welcome`, or its own `versions` before it closes the connection
+//   owner:  `Welcome`, or its own `versions` before it closes the connection; from version 2 on, also a `refusal`
 //   client: any number of `OwnerCalls`, which the owner starts in order and answers in any order
-//   owner:  `YIELD`, before it makes way for a preferred process
+//   owner:  `CAN_OWN`, when it has a fault of its own process. The client answers by calling `canOwn` (version 2)
+//   owner:  `YIELD`, before it makes way for another process
 //
 // Two releases share a log during a deploy. So add a version for every change, and keep speaking that of the last release.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import type { ServedCalls } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { OwnerState, OwnerUpdate } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import type { GroupAnswer, GroupChange, GroupCursors, GroupQuestion, MemberAnswer } from '@walrus-log/core'
+import type {
+  EncodedError,
+  GroupAnswer,
+  GroupChange,
+  GroupCursors,
+  GroupQuestion,
+  MemberAnswer,
+} from '@walrus-log/core'
 
 export type SharedLogVersions = readonly [min: number, max: number]
 
@@ -20,7 +28,7 @@ export const VERSIONS: SharedLogVersions = [1, 2]
 export const GREETING_BYTES_MAX = 128 * 1024
 /** While this much waits to be sent on a connection, its client makes no further call. */
 export const QUEUED_BYTES_MAX = 64 * 1024 * 1024
-/** Limit on the owner's connections. */
+/** Limit on the processes of one log, including the owner. */
 export const PROCESSES_MAX = 1024
 
 export interface Greeting {
@@ -33,9 +41,12 @@ export interface Greeting {
   isPreferred: boolean
 }
 
-export type Welcome = { version: number; pid: number } | { versions: SharedLogVersions; pid: number }
+export type Welcome =
+  | { version: number; pid: number }
+  | { versions: SharedLogVersions; pid: number; refusal?: EncodedError }
 
 export const YIELD = ['yield'] as const
+export const CAN_OWN = ['can-own'] as const
 
 export interface OwnerCalls extends ServedCalls {
   /** Answered at once, even while the files are being opened or closed. */
@@ -44,6 +55,7 @@ export interface OwnerCalls extends ServedCalls {
   state(): OwnerState
   news(): OwnerUpdate
   prefer(isPreferred: boolean): void
+  canOwn(canOwn: boolean): void
   /** See `GroupCoordinator.attend`. */
   attend(member: DistantMember): Attendance | null
   leave(id: number): void

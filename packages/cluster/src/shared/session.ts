@@ -1,9 +1,16 @@
 import type { DistantMember } from '@walrus-log/actors'
-import type { OwnedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { decodeRefusal, type OwnedLog, type ServedAppend } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { OwnerState, OwnerUpdate, SentEvent } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import { type AnswerMessage, answerCall, type CallMessage, WalrusError } from '@walrus-log/core'
+import {
+  type AnswerMessage,
+  answerCall,
+  type CallMessage,
+  decodeError,
+  isFaultOfProcess,
+  WalrusError,
+} from '@walrus-log/core'
 import type { OwnerGroups } from './owner-groups.js'
-import type { Greeting, OwnerCalls } from './protocol.js'
+import { CAN_OWN, type Greeting, type OwnerCalls } from './protocol.js'
 import type { Channel } from './shared-machine.js'
 
 /** What a session needs of its owner. */
@@ -14,6 +21,7 @@ export interface SessionOwner {
   readonly groups: OwnerGroups
   state(log: OwnedLog): OwnerState
   preferenceChanged(): void
+  maybeMakeWay(fault: unknown): Promise<void>
 }
 
 type SessionCalls = Omit<OwnerCalls, keyof OwnedLog['calls']>
@@ -22,7 +30,7 @@ type SessionCalls = Omit<OwnerCalls, keyof OwnedLog['calls']>
 const EVENTS_MAX = 1000
 const TOPICS_MAX = 1000
 /** The calls that are answered while the files are being opened. */
-const EARLY = ['ping', 'news', 'prefer']
+const EARLY = ['ping', 'news', 'prefer', 'canOwn']
 
 /**
  * The owner's end of one process's connection. Calls start in the order in which they arrive. When the connection ends, the process's
@@ -43,6 +51,7 @@ export class OwnerSession {
   #topics: Set<string> | 'all' = 'all'
   #hasStateChanged = true
   #wake: (() => void) | undefined
+  #onCanOwn: ((canOwn: boolean) => void) | undefined
 
   constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, version: number, isOwn: boolean) {
     this.version = version
@@ -70,11 +79,34 @@ export class OwnerSession {
       return void this.#early.push(['call', message[1], name, copies])
     }
     const methods = Object.hasOwn(this.#methods, name) ? this.#methods : this.#owner.log!.calls
-    answerCall(Object.hasOwn(methods, name) ? methods : { [name]: unknownCall }, message, this.#answer)
+    const answer = name === 'append' ? this.#answerAppend : this.#answer
+    answerCall(Object.hasOwn(methods, name) ? methods : { [name]: unknownCall }, message, answer)
   }
 
   readonly #answer = (answer: AnswerMessage): void => {
-    if (answer[0] === 'answer' || !this.#owner.isClosing) this.#channel.send(answer)
+    if (answer[0] === 'answer') this.#channel.send(answer)
+    else if (!this.#owner.isClosing) this.#refuse(answer, decodeError(answer[2]))
+  }
+
+  readonly #answerAppend = (answer: AnswerMessage): void => {
+    if (answer[0] === 'failure' || (answer[2] as ServedAppend).length < 3) return this.#answer(answer)
+    const [outcome, , refusal] = answer[2] as ServedAppend
+    this.#refuse(['answer', answer[1], [outcome]], decodeRefusal(refusal!, 'a partition'))
+  }
+
+  /** A caller does not hear of a fault of the owner's process if another process takes over. It repeats the call there. */
+  #refuse(answer: AnswerMessage, error: unknown): void {
+    if (!isFaultOfProcess(error)) return this.#channel.send(answer)
+    void this.#owner.maybeMakeWay(error).then(() => this.#owner.isClosing || this.#channel.send(answer))
+  }
+
+  /** Asks whether the client could open the files. Never settles while it is frozen. */
+  canOwn(): Promise<boolean> {
+    if (this.#isOwn || this.version < 2) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      this.#onCanOwn = resolve
+      this.#channel.send(CAN_OWN)
+    })
   }
 
   readonly #methods: { [Name in keyof SessionCalls]: (...args: Parameters<SessionCalls[Name]>) => unknown } = {
@@ -85,6 +117,7 @@ export class OwnerSession {
       this.isPreferred = isPreferred
       this.#owner.preferenceChanged()
     },
+    canOwn: (canOwn) => this.#onCanOwn?.(canOwn === true),
     attend: (member) => this.#attend(member),
     leave: (id) => this.#leave(id),
     groups: (topic) => this.#owner.groups.groups(topic),
@@ -151,6 +184,7 @@ export class OwnerSession {
 
   end(): void {
     this.#early &&= []
+    this.#onCanOwn?.(false)
     for (const id of [...this.#members]) this.#leave(id)
   }
 }

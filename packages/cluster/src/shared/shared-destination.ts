@@ -10,6 +10,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { Heartbeats } from '../client/heartbeats.js'
+import { mayChangeTopic } from '../client/topic-changes.js'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
 import { NO_TIMEOUT, type OwnerCallOptions, OwnerClient } from './owner-client.js'
 import { OwnerUpdates } from './owner-updates.js'
@@ -29,6 +30,7 @@ const changing = (what: string): OwnerCallOptions => ({
   what,
   remedy: 'check whether it took effect before you repeat it',
 })
+const repeatable = (what: string): OwnerCallOptions => ({ what, remedy: 'call again' })
 /** The forwarding thread's partitions have further fields. */
 const keyOf = ({ topic, createdMs, partition }: DistantPartition): DistantPartition => ({ topic, createdMs, partition })
 const byFiles = (): never => {
@@ -88,8 +90,10 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     ends: (partition, beyond) =>
       client.ask(beyond === undefined ? about(partition.topic) : NO_TIMEOUT, 'ends', keyOf(partition), beyond ?? null),
     topics: () => client.ask({ what: 'listing the topics' }, 'topics'),
-    openTopic: (name, request, create = true) =>
-      client.ask(about(name), 'openTopic', name, request, create, durability),
+    openTopic(name, request, create = true) {
+      const options = mayChangeTopic(name, request, create) ? repeatable(`opening topic ${name}`) : about(name)
+      return client.ask(options, 'openTopic', name, request, create, durability)
+    },
     alterTopic: (topic, request, createdMs) =>
       client.ask(changing(`altering topic ${topic}`), 'alterTopic', { topic, createdMs }, request),
     async deleteTopic(topic) {
@@ -110,7 +114,8 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     async openProducer(name, partitions, isAll) {
       const [{ topic, createdMs, partition }] = partitions
       const key = { topic, createdMs }
-      const opened = await client.ask(about(topic), 'openProducer', key, name, isAll ? null : partition)
+      const options = repeatable(`opening the producerId ${JSON.stringify(name)}`)
+      const opened = await client.ask(options, 'openProducer', key, name, isAll ? null : partition)
       return { ...opened, lastSequences: partitions.map(({ partition }) => opened.lastSequences[partition]) }
     },
     async attend(member, blockage) {
@@ -148,7 +153,7 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
       const repeatMsMax = TRANSACTION_REPEAT_MS_MAX - Math.max(machine.dateMs() - request.dateMs, 0)
       return client.ask({ what: 'the transaction', remedy, repeatMsMax }, 'transact', request)
     },
-    shortenCursors: (isLong = false) => client.ask({ what: 'compacting the cursor log' }, 'shortenCursors', isLong),
+    shortenCursors: (isLong = false) => client.ask(repeatable('compacting the cursor log'), 'shortenCursors', isLong),
     finish: () => client.close(),
     close: async () => machine.close(),
   }

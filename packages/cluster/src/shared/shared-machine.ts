@@ -15,21 +15,29 @@ export interface Channel {
   close(): void
 }
 
+/** `hasKnocked` means that a process that could own the log has failed to connect. */
+export type OnOwnerTrouble = (error: unknown, hasKnocked: boolean) => void
+
 export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after' | 'random'> {
   readonly pid: number
   /** Unique among all processes that have ever shared the log. */
   readonly process: string
+  /** Whether this process has the descriptors and the code to open the files. Without it, that is assumed. */
+  canOwn?(): boolean
   /** Takes the owner's lock, which the kernel releases when the process ends. Throws `LOCKED`. */
   own(): DirectoryLock
   /** The process id of the holder of the owner's lock, or 0. */
   ownerPid(): number
-  /** Only for the owner. Resolves to a function that stops listening. Calls `onLost` if others can no longer find the socket. */
-  listen(accept: (channel: Channel) => void, onLost: () => void): Promise<() => void>
-  /** Resolves to undefined if no process listens. */
-  connect(): Promise<Channel | undefined>
+  /**
+   * Only for the owner. Resolves to a function that stops listening. Calls `onLost` if others can no longer find the socket, and `onTrouble`
+   * while this process cannot open a file.
+   */
+  listen(accept: (channel: Channel) => void, onLost: () => void, onTrouble: OnOwnerTrouble): Promise<() => void>
+  /** Resolves to undefined if no process listens. If it `knocks`, even an owner that can accept no connection learns of this process. */
+  connect(knocks: boolean): Promise<Channel | undefined>
   /** Makes `consumers` list this process, until it ends or closes the log. */
   register(): void
-  /** Only for the owner: the living processes that have registered. */
+  /** Only for the owner: the living processes that have registered. Removes the files of the others. */
   consumers(): string[]
   /** Only for the owner. */
   openLog(hooks: OwnerHooks): Promise<OwnedLog>

@@ -2,7 +2,11 @@
 //
 //   owner         locked by the process that has the files open
 //   socket        where that process listens
+//   mark          names that process, in case the lock fails: see owner-mark.ts
+//   knock         left by a process that could own the log, and whose connections the owner has dropped
 //   ID.process    locked by each process with consumers, so that a new owner knows for whose partitions to wait
+//
+// If they are deleted, each process creates its own again.
 
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,7 +15,7 @@ import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 // Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
-import { ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { canLoadParts, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
   type DirectoryLock,
@@ -20,6 +24,7 @@ import {
   LOCK_FILE,
   lockHolder,
   lockTemporaryFile,
+  type OwnerLock,
   ownSharedDirectory,
   SHARED_FOLDER,
   systemErrorCode,
@@ -29,10 +34,12 @@ import {
 import { decodeLocal, FRAME_BYTES_MAX, writeLocal } from '../net/wire/binary-protocol.js'
 import { FrameReader } from '../net/wire/frame-reader.js'
 import { GatheredWrites } from '../net/wire/gathered-writes.js'
+import { OwnerMark } from './owner-mark.js'
 import { GREETING_BYTES_MAX, PROCESSES_MAX } from './protocol.js'
-import type { Channel, SharedMachine } from './shared-machine.js'
+import type { Channel, OnOwnerTrouble, SharedMachine } from './shared-machine.js'
 
 const SOCKET_FILE = 'socket'
+const KNOCK_FILE = 'knock'
 const PROCESS_SUFFIX = '.process'
 /** The longest path of a socket that both Linux and macOS accept. */
 const SOCKET_PATH_BYTES_MAX = 103
@@ -41,8 +48,10 @@ const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EAGAIN']
 /** The errors of `bind` on a file system without sockets. */
 const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
 
-/** How often the owner checks that its socket's file is still there. */
-const SOCKET_CHECK_MS = 1000
+/** Beyond `PROCESSES_MAX`, this many connections are accepted to be told about that limit. */
+const REFUSED_CONNECTIONS_MAX = 64
+/** How often a process with consumers checks that its file is still there. */
+const REGISTER_MS = 1000
 
 export function machineOf(data: SharedLogData): SharedMachine {
   const { directory } = data
@@ -50,10 +59,26 @@ export function machineOf(data: SharedLogData): SharedMachine {
   const id = randomUUID()
   const ownFile = path.join(folder, id + PROCESS_SUFFIX)
   let registered: DirectoryLock | undefined
+  let registering: NodeJS.Timeout | undefined
+  let lock: OwnerLock | undefined
   const sameDirectory = (): string => {
     if (fileIdOf(directory) === data.directoryId) return directory
     const message = `${directory} was moved, deleted or replaced while it was open; close the log and open it again`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'directory' })
+  }
+  const register = (): void => {
+    registered?.release()
+    registered = undefined
+    fs.mkdirSync(path.join(sameDirectory(), SHARED_FOLDER), { recursive: true })
+    // An owner may take the file for a leftover, and hold its lock for a moment.
+    while (registered === undefined) registered = lockTemporaryFile(ownFile)
+  }
+  const maybeRegisterAgain = (): void => {
+    try {
+      if (registering !== undefined && !fs.existsSync(ownFile)) register()
+    } catch {
+      // The next check tries again.
+    }
   }
   return {
     pid: process.pid,
@@ -65,13 +90,22 @@ export function machineOf(data: SharedLogData): SharedMachine {
       const timer = setTimeout(action, ms).unref()
       return { cancel: () => clearTimeout(timer) }
     },
-    own: () => ownSharedDirectory(sameDirectory()),
+    canOwn: canLoadParts,
+    own() {
+      maybeRegisterAgain()
+      lock = ownSharedDirectory(sameDirectory())
+      return lock
+    },
     ownerPid: () => lockHolder(directory) ?? 0,
-    listen: (accept, onLost) => listen(directory, accept, onLost),
-    connect: async () => connect(sameDirectory()),
+    listen: (accept, onLost, onTrouble) => keepListening(sameDirectory, lock!, accept, onLost, onTrouble),
+    async connect(knocks) {
+      if (knocks) await fs.promises.writeFile(path.join(folder, KNOCK_FILE), '').catch(() => {})
+      return connect(sameDirectory())
+    },
     register() {
-      // An owner may take the file for a leftover, and hold its lock for a moment.
-      while (registered === undefined) registered = lockTemporaryFile(ownFile)
+      if (registering !== undefined) return
+      register()
+      registering = setInterval(maybeRegisterAgain, REGISTER_MS).unref()
     },
     consumers: () =>
       fs
@@ -80,6 +114,8 @@ export function machineOf(data: SharedLogData): SharedMachine {
         .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
     openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
+      clearInterval(registering)
+      registering = undefined
       registered?.release()
       registered = undefined
     },
@@ -114,13 +150,64 @@ function socketPath(directory: string): { path: string; release(): void } {
   return { path: path.join(temporary, 'log', SOCKET_FILE), release: () => fs.rmSync(temporary, { recursive: true }) }
 }
 
-async function listen(directory: string, accept: (channel: Channel) => void, onLost: () => void): Promise<() => void> {
+/** Listens, and watches over the owner's files in the folder. */
+async function keepListening(
+  sameDirectory: () => string,
+  lock: OwnerLock,
+  accept: (channel: Channel) => void,
+  onLost: () => void,
+  onTrouble: OnOwnerTrouble,
+): Promise<() => void> {
+  const directory = sameDirectory()
+  const [socket, knock] = [SOCKET_FILE, KNOCK_FILE].map((name) => path.join(directory, SHARED_FOLDER, name))
+  const mark = new OwnerMark(directory)
+  await mark.take()
+  let server = await listen(directory, accept)
+  let socketId = fileIdOf(socket)
+  let isStopped = false
+  const repair = async (): Promise<void> => {
+    sameDirectory()
+    lock.renew()
+    if (fileIdOf(socket) === socketId) return
+    // The connections stay, so no process notices.
+    server.stop()
+    server = await listen(directory, accept)
+    socketId = fileIdOf(socket)
+    if (isStopped) server.stop()
+  }
+  const check = (): void => {
+    const hasKnocked = fs.existsSync(knock)
+    if (hasKnocked) fs.rm(knock, () => {})
+    try {
+      mark.check()
+    } catch (error) {
+      // Closing the files would write to them. An uncaught error ends this thread and the writers that it started.
+      if (systemErrorCode(error) === 'LOCKED') throw error
+      onTrouble(error, hasKnocked)
+    }
+    if (isStopped) return
+    repair().then(
+      () => isStopped || timer.refresh(),
+      // A newcomer holds the new lock only until it finds the directory's mark.
+      (error) => isStopped || (systemErrorCode(error) === 'LOCKED' ? timer.refresh() : onLost()),
+    )
+  }
+  const timer = setTimeout(check, mark.checkMs).unref()
+  return () => {
+    isStopped = true
+    clearTimeout(timer)
+    server.stop()
+  }
+}
+
+async function listen(directory: string, accept: (channel: Channel) => void): Promise<{ stop(): void }> {
   const place = socketPath(directory)
   const server = net.createServer((socket) => accept(channelOf(socket)))
-  server.maxConnections = PROCESSES_MAX
-  let check: NodeJS.Timeout | undefined
+  server.maxConnections = PROCESSES_MAX + REFUSED_CONNECTIONS_MAX
+  let isStopped = false
   const stop = (): void => {
-    clearInterval(check)
+    if (isStopped) return
+    isStopped = true
     // This also removes the socket's file, by its path.
     server.close()
     place.release()
@@ -132,9 +219,6 @@ async function listen(directory: string, accept: (channel: Channel) => void, onL
     const { mode, uid, gid } = fs.statSync(path.join(directory, LOCK_FILE))
     fs.chmodSync(place.path, mode & 0o666)
     giveAway(place.path, uid, gid)
-    const file = path.join(directory, SHARED_FOLDER, SOCKET_FILE)
-    const id = fileIdOf(file)
-    check = setInterval(() => fileIdOf(file) === id || onLost(), SOCKET_CHECK_MS).unref()
   } catch (cause) {
     stop()
     if (!NO_SOCKETS.includes(systemErrorCode(cause))) throw cause
@@ -143,7 +227,7 @@ async function listen(directory: string, accept: (channel: Channel) => void, onL
   }
   // A failed `accept` concerns only the client, which tries again.
   server.on('error', () => {})
-  return stop
+  return { stop }
 }
 
 /** Only root may change a file's user, and only a member of the group its group. */

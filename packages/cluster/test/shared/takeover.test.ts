@@ -46,7 +46,7 @@ test('calls time out while the owner is frozen, name it, and succeed once it is 
   const insist = <Result>(call: () => Promise<Result>): Promise<Result> =>
     call().catch((error) => (error.code === 'NO_QUORUM' ? insist(call) : Promise.reject(error)))
   const walrus = await insist(() => openShared(directory, { shared: { timeoutMs: 1000 } }))
-  const topic = await insist(() => walrus.topic('t'))
+  const topic = await insist(() => walrus.topic('t', { create: false }))
   owner.kill('SIGSTOP')
   await until(() => /\) T /.test(fs.readFileSync(`/proc/${owner.pid}/stat`, 'latin1')))
   const [append, list] = await Promise.all(

@@ -17,6 +17,11 @@ export interface DirectoryLock {
   release(): void
 }
 
+export interface OwnerLock extends DirectoryLock {
+  /** Creates and locks the lock's file again, if it was deleted. Throws `LOCKED` if another process was faster. */
+  renew(): void
+}
+
 /**
  * Locks the directory with a kernel file lock, which is released however the process ends. A leftover lock file is therefore harmless.
  * The file names the holder only for diagnostics. Throws `LOCKED`, or `INVALID_ARGUMENT` if the directory cannot be locked.
@@ -29,6 +34,7 @@ export function lockDirectory(directory: string): DirectoryLock {
       throw lockedBy(descriptor, directory, isShared ? SHARED_REMEDY : EXCLUSIVE_REMEDY)
     }
     becomeWriter(directory, descriptor, keep)
+    warnOfUnreliableLocks(directory)
   })
 }
 
@@ -37,18 +43,34 @@ export function shareDirectory(directory: string): DirectoryLock {
   return holding((keep) => {
     const descriptor = keep(openLockFile(directory))
     if (!lock(descriptor, directory, WHOLE_FILE)) throw lockedBy(descriptor, directory, UNSHARED_REMEDY)
+    warnOfUnreliableLocks(directory)
   })
 }
 
 /** Makes this process the one that writes a shared log. Call it while `shareDirectory` is held. Throws `LOCKED` if another one does. */
-export function ownSharedDirectory(directory: string): DirectoryLock {
-  return holding((keep) => {
-    const descriptor = keep(openLockFile(directory))
-    fs.mkdirSync(path.join(directory, SHARED_FOLDER), { recursive: true })
-    const owner = keep(openLockFile(directory, path.join(SHARED_FOLDER, OWNER_FILE)))
-    if (!lock(owner, directory)) throw lockedBy(descriptor, directory, UNREACHABLE_REMEDY)
-    becomeWriter(directory, descriptor, keep)
-  })
+export function ownSharedDirectory(directory: string): OwnerLock {
+  const name = path.join(SHARED_FOLDER, OWNER_FILE)
+  let file: DirectoryLock | undefined
+  let id: string | undefined
+  const renew = (): void => {
+    if (id !== undefined && id === fileIdOf(path.join(directory, name))) return
+    const renewed = holding((keep) => {
+      fs.mkdirSync(path.join(directory, SHARED_FOLDER), { recursive: true })
+      if (!lock(keep(openLockFile(directory, name)), directory))
+        throw lockedBy(keep(openLockFile(directory)), directory, UNREACHABLE_REMEDY)
+    })
+    file?.release()
+    file = renewed
+    id = fileIdOf(path.join(directory, name))
+  }
+  renew()
+  try {
+    const writer = holding((keep) => becomeWriter(directory, keep(openLockFile(directory)), keep))
+    return { renew, release: () => void [writer.release(), file!.release()] }
+  } catch (error) {
+    file!.release()
+    throw error
+  }
 }
 
 /** Whether `lockDirectory` has failed because processes have the directory open as a shared log. */
@@ -133,9 +155,31 @@ function warnIfRoot(directory: string): void {
   )
 }
 
+/** The `statfs` types of FUSE and virtiofs, 9p, and the shared folders of Docker Desktop and VirtualBox. */
+const UNRELIABLE_LOCKS = [0x65735546, 0x01021997, 0x6a656a63, 0x786f4256]
+
+/** Whether the directory is on a file system where two processes may get the same lock, as through two mounts. */
+export function hasUnreliableLocks(directory: string): boolean {
+  try {
+    return process.platform === 'linux' && UNRELIABLE_LOCKS.includes(fs.statfsSync(directory).type)
+  } catch {
+    return false
+  }
+}
+
+function warnOfUnreliableLocks(directory: string): void {
+  if (!hasUnreliableLocks(directory)) return
+  processWarning(
+    `${directory} is on FUSE or in a folder that is shared with a virtual machine, such as a bind mount of Docker Desktop. Locks may fail to exclude each other there, and two writers destroy records; keep the log on a local disk or a named volume`,
+    'WALRUS_UNRELIABLE_LOCKS',
+  )
+}
+
 function openLockFile(directory: string, name = LOCK_FILE): number {
   const file = path.join(directory, name)
   try {
+    // On a bind mount of Docker Desktop, other processes may not see a lock on the descriptor that created the file.
+    if (!fs.existsSync(file)) fs.closeSync(fs.openSync(file, 'a'))
     return fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT)
   } catch (error) {
     const code = systemErrorCode(error)

@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { ring } from '../../runtime/lanes/doorbell.js'
+import { loadLater } from '../../runtime/load-part.js'
 import {
   CLIENT_DOORBELL_AT,
   CLIENT_FREE,
@@ -16,7 +17,6 @@ import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillRequest } from '../pool/tasks.js'
 import { closedError } from '../shared/errors.js'
-import { loadLater } from './load-later.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
 
 /** An attached thread's control lanes to the host. */

@@ -1,15 +1,18 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import {
+  backoffMs,
   READ_CHUNK_BYTES,
   type ReadPosition,
   SCHEDULE_TOPIC,
   SCHEDULE_TOPIC_REQUEST,
+  type Timer,
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
 import { thisClock } from '../../runtime/due-alarm.js'
-import { loadPart } from '../../runtime/load-part.js'
+import { loadLater } from '../../runtime/load-part.js'
+import { after } from '../../runtime/timers.js'
 import { offsetOf } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
@@ -34,20 +37,34 @@ import { type HostServices, openTarget, partitionReader, targetConfig, warner } 
 
 /** The maximum number of writers. Each needs a lane, and the default `laneBytesMax` allows about 5,000 lanes. */
 const WRITERS_MAX = 1024
+/** The pause between two attempts to resume the scheduler. */
+const RESUME_MS_MIN = 100
+const RESUME_MS_MAX = 5000
 
 /** Runs the scheduler of a single-host log. It starts when the log opens if records were ever scheduled, and otherwise on the first request. */
 export class HostSchedule {
   readonly #options: HostServices
   #scheduler: Promise<Scheduler> | undefined
+  /** Set if the first attempt to resume the scheduler has failed. */
+  #retry: Timer | undefined
   #isDelivering = true
   #isClosed = false
   #hasRecordedJobs = false
-  readonly #warn = warner('WALRUS_SCHEDULE_FAILED')
+  readonly #warn: ReturnType<typeof warner>
 
   constructor(options: HostServices) {
     this.#options = options
-    if (existsSync(path.join(options.directory, SCHEDULE_TOPIC)))
-      this.#start().catch((error) => this.#warn('starting the scheduler', error))
+    this.#warn = warner('WALRUS_SCHEDULE_FAILED', options)
+    if (existsSync(path.join(options.directory, SCHEDULE_TOPIC))) this.#resume(0)
+  }
+
+  /** Retries until the scheduler has started, because pending records come due without any request. */
+  #resume(failures: number): void {
+    this.#start().catch((error) => {
+      if (this.#isClosed) return
+      this.#warn('starting the scheduler', error)
+      this.#retry = after(backoffMs(failures, RESUME_MS_MIN, RESUME_MS_MAX), () => this.#resume(failures + 1))
+    })
   }
 
   async handle(request: ScheduleRequest): Promise<ScheduleReply> {
@@ -74,7 +91,7 @@ export class HostSchedule {
   }
 
   async list(query: PendingQuery): Promise<PendingReply> {
-    return (await this.#scheduler)?.list(query) ?? { count: 0, items: [] }
+    return (await (this.#retry === undefined ? this.#scheduler : this.#start()))?.list(query) ?? { count: 0, items: [] }
   }
 
   dropDeleted(): void {
@@ -89,6 +106,7 @@ export class HostSchedule {
   /** Returns undefined if the scheduler was never started. */
   close(): Promise<void> | undefined {
     this.#isClosed = true
+    this.#retry?.cancel()
     return this.#scheduler?.then((scheduler) => scheduler.close()).catch(() => {})
   }
 
@@ -102,6 +120,9 @@ export class HostSchedule {
       writersMax: WRITERS_MAX,
       pools: poolsOf(this.#options.client.memory),
       onFailed: (what, error) => this.#warn(what, error),
+    }).catch((error) => {
+      this.#scheduler = undefined
+      throw error
     })
     if (!this.#isDelivering) this.stopDelivering()
     return this.#scheduler
@@ -186,6 +207,6 @@ export class HostSchedule {
 
 /** Starts a scheduler. Its code is loaded lazily, because most logs never need it. */
 async function startScheduler(port: SchedulerPort): Promise<Scheduler> {
-  const { Scheduler } = await loadPart(() => import('../schedule/scheduler.js'))
+  const { Scheduler } = await loadLater(() => import('../schedule/scheduler.js'))
   return new Scheduler(port)
 }

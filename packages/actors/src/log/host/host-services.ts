@@ -24,6 +24,8 @@ export interface HostServices {
   pool: ReaderPool
   /** Whether clients can outlive this host, as in a shared log. */
   hasRemoteClients: boolean
+  /** See `OwnedFiles.onFailed`. */
+  onFailed: ((error: Error) => void) | undefined
   placeOf(topic: string): Promise<TopicPlace> | undefined
   /** Opens a topic once the `require` check has passed. No other change of the topic can run in between. */
   open(topic: string, request: TopicRequest, require?: () => Promise<void>): Promise<TopicPlace>
@@ -40,9 +42,10 @@ const POSITION_INTERVAL_BYTES = 16 * 1024
 const EXPECTED = /^(CLOSED|UNKNOWN_TOPIC)$/
 
 /** Returns a function that warns about failed background work, unless the task's last warning was the same. */
-export function warner(code: string): (what: string, error: Error) => void {
+export function warner(code: string, { onFailed }: HostServices): (what: string, error: Error) => void {
   const warnings = new Map<string, string>()
   return (what, error) => {
+    onFailed?.(error)
     const warning = `${what} has failed: ${error.message}`
     if (EXPECTED.test(systemErrorCode(error)) || warnings.get(what) === warning) return
     warnings.set(what, warning)

@@ -78,7 +78,7 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
       return config !== undefined && target.partition < config.partitions ? config : undefined
     },
     ...(memory.hasStore && { stored: () => control.stored!(false, STAGING_TOPIC) }),
-    onFailed: warner('WALRUS_TRANSACTIONS_FAILED'),
+    onFailed: warner('WALRUS_TRANSACTIONS_FAILED', host),
   }
 }
 

@@ -22,6 +22,7 @@ import {
   WatermarkPlaces,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
+import { loadLater } from '../../runtime/load-part.js'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
@@ -60,7 +61,6 @@ import { firstWriterAsStandIn } from './first-writer.js'
 import { HostSchedule } from './host-schedule.js'
 import type { HostServices } from './host-services.js'
 import { HostStore, STORE_SEGMENT_BYTES } from './host-store.js'
-import { loadLater } from './load-later.js'
 import { directoryError, waitForLock } from './log-directory.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
@@ -236,6 +236,7 @@ export class Host implements LogHost, GroupHost {
       client,
       directory: this.directory,
       pool: this.#pool,
+      onFailed: this.#options.owned?.onFailed,
       hasRemoteClients: this.#options.owned !== undefined,
       placeOf: (topic) => this.placeOf(topic),
       open: (topic, request, require) =>

@@ -18,7 +18,7 @@ import {
   watermarkKey,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
-import { loadPart } from '../../runtime/load-part.js'
+import { loadLater } from '../../runtime/load-part.js'
 import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, STATE_CLOSED } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { publishPartitions } from '../client/added-partitions.js'
@@ -281,7 +281,7 @@ export class ReadOnlyHost implements LogHost {
   /** Returns the pending records as of the last refresh, or undefined if nothing was ever scheduled in this log. */
   async #pending(query: PendingQuery): Promise<PendingReply | undefined> {
     if (!existsSync(path.join(this.directory, SCHEDULE_TOPIC))) return undefined
-    const { FollowedSchedule } = await loadPart(() => import('../schedule/pending-records.js'))
+    const { FollowedSchedule } = await loadLater(() => import('../schedule/pending-records.js'))
     const place = this.#topics.get(SCHEDULE_TOPIC) ?? (await this.#openIfExists(SCHEDULE_TOPIC))
     if (place === undefined) return undefined
     if (this.#schedule?.place.partitions !== place.partitions) {

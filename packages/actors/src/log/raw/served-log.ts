@@ -36,6 +36,8 @@ import type { RawServices } from './raw-partition.js'
 import { RawReader } from './raw-reader.js'
 import { type ServedAppend, type ServedBatch, ServedTopic } from './served-topic.js'
 
+export { canLoadParts } from '../../runtime/load-part.js'
+export { decodeRefusal } from '../lanes/outcome.js'
 export type { CoordinatorParts, ServedAppend, ServedBatch }
 
 /** A later topic with the same name has a different `createdMs`. */
@@ -124,7 +126,7 @@ export class ServedLog implements OwnedLog {
     }
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
     const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
-    const owned = { lock: hooks.lock, onTopicChanged }
+    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed }
     const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
     // The host's threads have loaded the same module, so this does not fail.
     return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
@@ -214,7 +216,7 @@ export class ServedLog implements OwnedLog {
       prepare: (place) => this.#host.recoverForeignProducers(place),
       onFailed: (error) => {
         if (!this.#reported.has(name))
-          this.#hooks.onEvent({ type: 'task-failed', task: `opening topic ${name}`, error })
+          this.#hooks.onEvent({ type: 'task-failed', task: `appending to topic ${name}`, error })
         this.#reported.add(name)
       },
     })

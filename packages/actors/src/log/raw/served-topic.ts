@@ -38,8 +38,8 @@ export interface ServedBatch {
   batch: Uint8Array
 }
 
-/** A batch's outcome, which may be a refusal, and the ends of its partition if it was stored. */
-export type ServedAppend = [outcome: number, ends?: PartitionEnds]
+/** A batch's outcome, which may be a refusal, and the ends of its partition if it was stored. `refusal` is this attempt's own, for the owner. */
+export type ServedAppend = [outcome: number, ends?: PartitionEnds | undefined, refusal?: number]
 
 interface TopicHooks {
   /** See `Host.recoverForeignProducers`. */
@@ -205,7 +205,7 @@ export class ServedTopic {
         if (ENDED.includes(outcome)) reject(notSettled())
         // An earlier batch was refused or not taken. This one may follow once the client knows that.
         else if (isOutOfSequence(outcome) && producer.producerEpoch === 0 && !isFirst) reject(notTaken())
-        else if (outcome < 0) resolve([reported(outcome, isResent)])
+        else if (outcome < 0) resolve([reported(outcome, isResent), undefined, outcome])
         else if (Number.isInteger(outcome) || !isResent) resolve(stored(outcome))
         else resolve(partition.originals.find(producer, recordCount).then((offset) => stored(offset ?? outcome)))
       }
@@ -216,7 +216,10 @@ export class ServedTopic {
         settle,
       )
     } catch (error) {
-      reject(systemErrorCode(error) === 'INVALID_ARGUMENT' ? error : notTaken())
+      const code = systemErrorCode(error)
+      if (code === 'INVALID_ARGUMENT') return reject(error)
+      if (code !== 'CLOSED') this.#hooks.onFailed(error as Error)
+      reject(notTaken())
     }
   }
 }

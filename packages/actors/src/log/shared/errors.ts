@@ -1,4 +1,4 @@
-import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
+import { outageError, RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 
 // Errors that several parts of the log throw. The errors for rejected batches are in `lanes/outcome.ts`.
 
@@ -42,15 +42,11 @@ export function recordTooLargeError(bytes: number): WalrusError {
 
 /** For a call on a shared log that has timed out. `pid` is that of the owner, or 0 if there is none. */
 export function ownerTimeoutError(what: string, pid: number, isInDoubt: boolean, remedy: string): WalrusError {
-  const outcome = isInDoubt ? 'may or may not have succeeded' : 'was not done'
   const reason =
     pid === 0
-      ? "no process could open the shared log's files; find the cause in the log's events"
+      ? "this process could neither reach an owner nor open the shared log's files; find the cause in the log's events"
       : `process ${pid}, which owns the shared log's files, does not answer or cannot write; check the log's events, and resume or end that process`
-  return new WalrusError(
-    isInDoubt ? 'UNKNOWN_OUTCOME' : 'NO_QUORUM',
-    `${what} ${outcome}, because ${reason}, then ${remedy}`,
-  )
+  return outageError(what, `${reason}, then ${remedy}`, isInDoubt)
 }
 
 export function refusedInDoubt(what: string, cause: unknown): WalrusError {

@@ -216,6 +216,8 @@ export interface OwnedFiles {
   lock: DirectoryLock
   /** Called when an open topic has been altered, or is being deleted. */
   onTopicChanged(topic: string): void
+  /** Called when background work that reports no event has failed. */
+  onFailed(error: Error): void
 }
 
 /** Accepts only a real `AbortSignal`, not an object that merely inherits its prototype. */

@@ -31,9 +31,7 @@ export class Supervisor {
     const { services } = this.#kernel
     const history = child.history ?? []
     const reason = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME' ? error.cause : error
-    const isOutage =
-      (isWalrusError(error) && error.code === 'NO_QUORUM') ||
-      (isWalrusError(reason) && reason.code === 'STORE_UNAVAILABLE')
+    const isOutage = isWalrusError(reason) && ['NO_QUORUM', 'STORE_UNAVAILABLE'].includes(reason.code)
     const isRefusal = child.isLocal && child.extras?.isRefusing === true
     const [nowMs, random] = [services.nowMs(), services.random()]
     const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isRefusal })

@@ -1,5 +1,5 @@
 import { type CursorEntry, consumerFencedError, encodeCursor, shown, WalrusError } from '@walrus-log/core'
-import { loadPart } from '../../../runtime/load-part.js'
+import { loadLater } from '../../../runtime/load-part.js'
 import type { OwnProducer } from '../../append/own-producer.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
@@ -46,8 +46,8 @@ export class Origins {
     value: Uint8Array | null,
     cursor: Omit<CursorEntry, 'version'>,
   ): Promise<void> {
-    const { OutputTopic, PendingRecords } = await loadPart(() => import('../../transaction/pending-records.js'))
-    const { rethrowCommitError, releaseSender, acquireSender } = await loadPart(
+    const { OutputTopic, PendingRecords } = await loadLater(() => import('../../transaction/pending-records.js'))
+    const { rethrowCommitError, releaseSender, acquireSender } = await loadLater(
       () => import('../../transaction/transaction-client.js'),
     )
     const { [DEAD_LETTER_HEADER]: header, ...own } = record.headers!

@@ -1,0 +1,29 @@
+// A process of a shared log with a fault of its own. It loads the package from the URL in its arguments, and answers each command of its parent.
+
+import { openSync } from 'node:fs'
+
+const [directory, entry] = process.argv.slice(2)
+process.on('disconnect', () => process.exit(1))
+const { Walrus } = await import(entry)
+const onEvent = (event) => event.type === 'task-failed' && process.send({ failed: event.error.message })
+const topic = await (await Walrus.open(directory, { shared: true, onEvent })).topic('t', { codec: 'json' })
+
+function leak() {
+  try {
+    for (;;) openSync('/dev/null', 'r')
+  } catch {}
+}
+
+const commands = {
+  append: () => topic.append('own'),
+  schedule: () => topic.schedule('later', { afterMs: 3_600_000 }),
+  consume: () => topic.consumer('script', { follow: false }).each(() => {}),
+  leak: async () => setInterval(leak, 5, leak()),
+}
+process.on('message', (name) =>
+  commands[name]().then(
+    () => process.send({ outcome: 'ok' }),
+    (error) => process.send({ outcome: error.message }),
+  ),
+)
+process.send({ outcome: 'open' })
