@@ -6,6 +6,7 @@ const story = foundIn('@core/cursor/deliveries', 'each: ')
 const guard = foundIn('@core/cursor/crash-guard', 'each: ')
 const limits = foundIn('@actors/group/each-limits', 'each: ')
 const crash = foundIn('@actors/group/each-crash', 'each: ')
+const shutdown = foundIn('@actors/group/each-shutdown', 'each: ')
 const GUARD = 'cursor/crash-guard'
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
@@ -46,6 +47,21 @@ export const EACH_RULES = [
     'log/groups/each/each-run',
     '«this.deliveries.stop()»',
     'undefined',
+  ]),
+  shutdown('starts no more calls', 'a closing log stops its handlers first', [
+    'log/groups/group-client',
+    '«consumer.abortHandler?.()» ??',
+    'undefined',
+  ]),
+  shutdown('has attached', 'a failure while the log closes does not count', [
+    'log/groups/each/each-run',
+    'if («client.isShuttingDown») return true',
+    'false',
+  ]),
+  shutdown('as soon as it has none', 'a leaving consumer releases its idle partitions', [
+    'log/groups/coordinator/cluster-groups',
+    'if («isLeaving» &&',
+    'false',
   ]),
   crash('retry of a record', 'a suspect record pauses the other consumers', [
     'log/groups/each/each-exclusion',

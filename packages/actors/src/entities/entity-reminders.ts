@@ -86,6 +86,12 @@ interface Owner {
   readonly refusal: Error | undefined
 }
 
+interface OwnersShard {
+  readonly store: PartitionStore
+  readonly kernel: KernelParts
+  readonly isDraining: boolean
+}
+
 interface Held {
   readonly cause: EventCause | undefined
   readonly change: ReminderChange
@@ -101,6 +107,7 @@ export class EntityReminders implements ReminderStore {
   readonly #owner: Owner
   readonly #store: PartitionStore
   readonly #kernel: KernelParts
+  readonly #shard: OwnersShard
   #held: Held[] = []
   /** The latest change in flight to the log, by name. */
   readonly #writing = new Map<string, ReminderChange>()
@@ -109,7 +116,9 @@ export class EntityReminders implements ReminderStore {
   /** Set if a control record may not have been stored, in which case the shard has failed. */
   #lost: Error | undefined
 
-  constructor(owner: Owner, { store, kernel }: { store: PartitionStore; kernel: KernelParts }) {
+  constructor(owner: Owner, shard: OwnersShard) {
+    const { store, kernel } = shard
+    this.#shard = shard
     this.#owner = owner
     this.#kernel = kernel
     this.#store = store
@@ -228,6 +237,8 @@ export class EntityReminders implements ReminderStore {
     const isInherited = !firing.isSpent && isSameOccurrence(firing.reminder, latest)
     if (!isInherited && !this.#isPending(firing)) return end()
     const isCrash = (error as WalrusError | undefined)?.code === 'HANDLER_CRASHED'
+    // The handler may have needed something that has already stopped, so the next shard fires the reminder again at once.
+    if (error !== undefined && !isCrash && this.#shard.isDraining) return end()
     this.#writeAlone(
       [afterFailure(latest as Reminder, thisClock.dateMs(), isCrash, error && failureText(error))],
       undefined,

@@ -30,6 +30,8 @@ export interface ShardContext {
   readonly guard: EntityCrashGuard
   /** Whether the shard has stopped accepting messages. */
   readonly isClosing: boolean
+  /** Whether the shard only finishes its running handlers, because it stops or moves. */
+  readonly isDraining: boolean
   /** Set if the shard has failed. */
   readonly failure: Error | undefined
   spawn(key: string): Cell

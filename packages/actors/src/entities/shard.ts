@@ -117,6 +117,10 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     return this.#cell.isClosed
   }
 
+  get isDraining(): boolean {
+    return this.#isDraining
+  }
+
   get failure(): Error | undefined {
     // The stop timed out. Unanswered messages are not refused, so that their senders resend them to the next shard.
     if (this.kernel.lifecycle.isAbandoned) return stoppedError('shard')

@@ -39,6 +39,7 @@ import type { EarlyThreads } from '../log/shared/thread-entries.js'
 import { Topic } from '../log/topic.js'
 import type { TransactionClient } from '../log/transaction/transaction-client.js'
 import type { Transaction } from '../log/transaction/transaction-options.js'
+import { withinDeadline } from '../runtime/deadline.js'
 import { KeepAlive } from '../runtime/lanes/doorbell.js'
 import { loadLater, loadPart } from '../runtime/load-part.js'
 import { simulation } from '../runtime/simulation.js'
@@ -62,6 +63,8 @@ import { Walrus } from './walrus.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
 const DATA_DIRECTORY_DEFAULT = './data'
+/** How long `close` waits for aborted calls of `each`. It is short, because a call may never end, or may itself be waiting for `close`. */
+const ABORTED_CALLS_MS = 1000
 
 const importWholeLog = () => import('../log/whole-log.js')
 let wholeLog: ReturnType<typeof importWholeLog> | undefined
@@ -416,8 +419,12 @@ export class OpenWalrus extends Walrus {
 
   async close(options?: CloseOptions): Promise<void> {
     forget(this)
+    this.#client.beginShutdown(this.#host !== undefined)
     this.#host?.beginClosing?.()
-    // Drain first: messages to entities may still be queued, and their routes need a log that accepts new reads.
+    // Handlers stop first, and can use the log while they react to their signals.
+    const aborted = this.#groups.abortHandlers()
+    if (aborted !== undefined) await withinDeadline(aborted, ABORTED_CALLS_MS)
+    // Drain before refusing calls: messages to entities may still be queued, and their routes need a log that accepts new reads.
     if (this.#loadedEntityTypes !== undefined) await this.#loadedEntityTypes.drain(ASK_TIMEOUT_MS)
     this.#client.beginClosing()
     let refusal: unknown

@@ -277,7 +277,9 @@ export abstract class Walrus {
   abstract inspect(options?: CallOptions): Promise<ActorSystemSnapshot>
 
   /**
-   * In the thread that opened the log: stops all actors, waits until the records of all threads are acknowledged or refused,
+   * First aborts this thread's calls of `each` and `transform`, which can use the log for up to another second. They do not count as failed.
+   *
+   * Then, in the thread that opened the log: stops all actors, waits until the records of all threads are acknowledged or refused,
    * ends all threads, and releases the lock. In an attached thread: waits for this thread's records, and detaches.
    *
    * Rejects if a record was refused and no `append` or `flush` has reported it, or with `STOP_TIMEOUT` if actors have not

@@ -313,11 +313,19 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (released.length > 0) this.#advanceLater()
   }
 
+  /** Revokes all partitions of a member that is about to leave, and grants it no more. Idempotent. */
+  beginLeaving(number: number): void {
+    if (!this.members.has(number) || this.#assignment!.leaving.has(number)) return
+    this.#assignment!.leaving.add(number)
+    this.#advanceLater()
+  }
+
   /** Removes a member that has left or died. All of its commits must already be in the cursor log. */
   leave(number: number): void {
     if (!this.members.delete(number)) return
     this.#blockedMs.delete(number)
     this.#assignment?.pinned.delete(number)
+    this.#assignment?.leaving.delete(number)
     this.#assignment?.leave(number)
     this.#advanceLater()
   }

@@ -23,6 +23,8 @@ export class GroupAssignment {
   isPaused = false
   /** Members that cannot react to a change. Their quota is what they have, unless all members are pinned. */
   readonly pinned = new Set<number>()
+  /** Members that only finish their running calls. Their quota is 0. */
+  readonly leaving = new Set<number>()
   readonly #partitions: Partition[]
   /** The members, in the order in which they joined. */
   readonly #members = new Set<number>()
@@ -95,11 +97,15 @@ export class GroupAssignment {
 
   /** Whether a member's assignment is complete, meaning that no partition is still on its way to that member. */
   hasShare(member: number): boolean {
-    if (this.isPaused) return true
+    if (this.isPaused || this.leaving.has(member)) return true
     const owned = this.#partitions.filter(({ state }) => state === 'owned')
     const own = owned.filter((partition) => partition.member === member).length
-    const quota = this.#partitions.length / this.#members.size
+    const quota = this.#partitions.length / this.#staying.length
     return own >= (owned.length === this.#partitions.length ? Math.floor(quota) : Math.ceil(quota))
+  }
+
+  get #staying(): number[] {
+    return [...this.#members].filter((member) => !this.leaving.has(member))
   }
 
   isHeld(member: number, partition: number, generation: number): boolean {
@@ -172,10 +178,11 @@ export class GroupAssignment {
     if (this.isPaused) return counts
     for (const { member, state } of this.#partitions) {
       const count = counts.get(member)
-      if (count !== undefined && state !== 'revoked') counts.set(member, count + 1)
+      if (count !== undefined && state !== 'revoked' && !this.leaving.has(member)) counts.set(member, count + 1)
     }
-    const movable = [...counts].filter(([member]) => !this.pinned.has(member))
-    const most = (movable.length > 0 ? movable : [...counts]).sort((left, right) => right[1] - left[1])
+    const staying = [...counts].filter(([member]) => !this.leaving.has(member))
+    const movable = staying.filter(([member]) => !this.pinned.has(member))
+    const most = (movable.length > 0 ? movable : staying).sort((left, right) => right[1] - left[1])
     for (const [member] of most) counts.set(member, 0)
     const shared = [...counts.values()].reduce((left, count) => left - count, this.#partitions.length)
     const least = Math.floor(shared / Math.max(most.length, 1))

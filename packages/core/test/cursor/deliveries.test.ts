@@ -34,6 +34,7 @@ describe('the retry scheduler', () => {
       'ran alone',
       'marked together',
       'put back',
+      'leaving',
       'crash reported',
       'coalesced',
       'key paced',

@@ -79,6 +79,8 @@ interface Member {
   tenures: Map<number, Tenure>
   calls: Call[]
   commit: Written | undefined
+  /** Set once it starts no more calls. */
+  isLeaving?: true
   /** The number of tries that have begun, that have ended, and that had ended when the last durable commit began. */
   begun: number
   ended: number
@@ -147,6 +149,7 @@ export class DeliveryStory {
     else if (chance < 11) this.#failOver()
     else if (chance < 12 && this.#hasLimits) this.#stop(member)
     else if (chance < 13 && this.#hasKeyRules) this.#repair(member)
+    else if (chance < 14 && this.#hasLimits) this.#beginLeaving(member)
     else if (chance < 18) this.#append()
     else if (chance < 20) this.#nowMs += this.#below(2 * DRAIN_HALT_MS)
     else if (chance < 24) this.#nowMs += this.#below(8)
@@ -160,6 +163,7 @@ export class DeliveryStory {
 
   /** With one member left and no faults, every record must be handled or dead-lettered, and each cursor must reach its partition's end. */
   #finish(): void {
+    for (const member of this.#members.filter(({ isLeaving }) => isLeaving)) this.#stop(member)
     for (const member of this.#members.slice(this.#below(2))) this.#crash(member)
     for (const { number } of this.#members) if (this.#assignment.memberCount === 0) this.#assignment.join(number)
     for (const { deliveries } of this.#members) deliveries.isPaused = false
@@ -218,6 +222,16 @@ export class DeliveryStory {
     if (member.commit !== undefined) this.#late.push(member.commit)
   }
 
+  /** As `close` with a deadline does. A later step stops the member, or it crashes. */
+  #beginLeaving(member: Member): void {
+    this.#count('leaving', member.calls.length > 0)
+    member.isLeaving = true
+    this.#assignment.leaving.add(member.number)
+    this.#grant()
+    const isKept = this.#assignment.held(member.number).some(({ isRevoked }) => !isRevoked)
+    assert(!isKept, 'all partitions of a leaving member are revoked')
+  }
+
   /** Stops a member as `close` does. Running calls are abandoned, and the model's record states do not change. */
   #stop(member: Member): void {
     this.#count('stop', member.calls.length > 0)
@@ -243,8 +257,9 @@ export class DeliveryStory {
   #failOver(): void {
     const former = this.#assignment
     this.#assignment = new GroupAssignment(this.#partitions.map((_, each) => this.#cursor(each)?.generation ?? 0))
-    for (const { number } of this.#members) {
+    for (const { number, isLeaving } of this.#members) {
       this.#assignment.join(number)
+      if (isLeaving) this.#assignment.leaving.add(number)
       for (const { partition, generation } of former.held(number)) this.#assignment.claim(number, partition, generation)
     }
   }
@@ -271,6 +286,7 @@ export class DeliveryStory {
   #grant(): void {
     for (const grant of this.#assignment.next().grants) {
       const { partition, generation } = grant
+      assert(!this.#assignment.leaving.has(grant.member), 'a leaving member is granted nothing')
       const known = this.#cursor(partition)
       const { first, next } = this.#partitions[partition]
       const cursor = cursorWithin(known ?? { offset: first }, first, next)
@@ -407,6 +423,7 @@ export class DeliveryStory {
     const { parallel, checkpoint } = rules
     const repeatsMax = Math.max(parallel, typeof checkpoint === 'object' ? checkpoint.every : 0)
     this.#wake(member)
+    if (member.isLeaving) return
     const mayBegin = !deliveries.isPaused && calls.length < parallel && member.begun - member.durable < repeatsMax
     if (deliveries.suspect !== undefined) deliveries.admitSuspect(deliveries.suspect)
     const allowed = [...tenures.values()].flatMap((tenure) =>

@@ -6,6 +6,7 @@ import {
   checkEach,
   type DeliveryContext,
   markAsForwarder,
+  markAsSubscription,
   type RetryPause,
   type StopOptions,
   stopDeadlineOf,
@@ -120,6 +121,8 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     })
     // In a cluster, crashes are counted by the entity's shard, so mark this handler as a mere relay.
     if (topic.parts.client.isForwarded) markAsForwarder(this.#deliver)
+    // Only now, because the application's `retryMs` had to be checked above.
+    markAsSubscription(this.#deliver)
     const removeAbortListener = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer
       .each(this.#deliver, {

@@ -48,6 +48,8 @@ export interface Membership {
   group: string
   topic: string
   member: number
+  /** Set once the member only finishes its running calls. `groupShare` then has all its partitions revoked, and a notice follows. */
+  isLeaving?: true
 }
 
 export type { GroupChange, HeldPartition as Release, Share }

@@ -17,6 +17,7 @@ import {
   FORWARDED_TO_OWNER,
   HEADER_FORWARDED_AT,
   HEADER_READ_ONLY_AT,
+  HEADER_SHUTDOWN_AT,
   WRITER_ATTENTION_AT,
   WRITER_DOORBELL_AT,
   writerAt,
@@ -69,6 +70,7 @@ export class LogClient {
   readonly inline: InlineTurns | undefined
   #isClosed = false
   #isClosing = false
+  #isShuttingDown = false
 
   /** `inline` is passed only by the thread that opens the log with an inline writer. */
   constructor(
@@ -104,6 +106,17 @@ export class LogClient {
   requireAccepting(): void {
     if (this.#isClosing) throw closedError()
     this.requireOpen()
+  }
+
+  /** The first step of `Walrus.close`, which refuses nothing yet. With `isOpener`, it concerns all threads. */
+  beginShutdown(isOpener: boolean): void {
+    this.#isShuttingDown = true
+    if (isOpener) Atomics.store(this.memory.words, HEADER_SHUTDOWN_AT, 1)
+  }
+
+  /** Whether `Walrus.close` was called in this thread or in the opener's. Any failure may then be a result of that. */
+  get isShuttingDown(): boolean {
+    return this.#isShuttingDown || Atomics.load(this.memory.words, HEADER_SHUTDOWN_AT) === 1
   }
 
   /** Stops accepting new calls in this thread. Work in progress continues. */

@@ -116,6 +116,17 @@ export class ConsumerSession<Value> {
     await this.maybeRebalance()
   }
 
+  /** Whether `beginLeaving` has anything to do. With `'manual'`, the partitions stay, so that a last `commit` still covers them. */
+  get mayBeginLeaving(): boolean {
+    return this.#membership !== undefined && !this.#membership.isLeaving && this.#options.checkpoint !== 'manual'
+  }
+
+  /** Makes the next rebalance ask the group to move all partitions, each as soon as none of its calls is running. */
+  beginLeaving(): void {
+    this.#membership = { ...this.#membership!, isLeaving: true }
+    this.notice()
+  }
+
   /** Applies assignment changes from the host. A partition with records in flight is kept until they are handled. */
   async maybeRebalance(): Promise<void> {
     const isWanted = this.#hasNotice || this.#isRebalancePending

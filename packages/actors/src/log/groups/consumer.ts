@@ -228,7 +228,8 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
 
   /**
    * Leaves the group. Handled records are committed first, unless `checkpoint` is `'manual'`. Records in flight are redelivered to the
-   * group's next consumer. With `deadlineMs`, the running calls of `each` have that much time to finish first.
+   * group's next consumer. With `deadlineMs`, the running calls of `each` have that much time to finish first, and
+   * each partition moves to another consumer as soon as none of its calls is running.
    */
   async close(options?: StopOptions): Promise<void> {
     const calls = this.#calls
@@ -244,6 +245,15 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
    */
   end(): Promise<void> {
     return this.#calls.end()
+  }
+
+  /** @internal */
+  abortHandler(): Promise<void> | undefined {
+    const { each } = this.#calls
+    if (!each.hasHandler) return undefined
+    // `each` rejects with `CLOSED`, and what could not be committed is redelivered.
+    this.end().catch(() => {})
+    return each.untilReturned()
   }
 
   /** The same as `close`. */

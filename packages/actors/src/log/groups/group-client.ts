@@ -16,6 +16,8 @@ export interface OpenConsumer {
   notice(): void
   /** Called when the log closes in this thread. Commits the handled records and leaves the group. */
   end(): Promise<void>
+  /** Begins to `end` if the consumer calls an application's handler. If calls are running, resolves when they have returned. */
+  abortHandler?(): Promise<void> | undefined
   /** Returns undefined unless the consumer uses `each`. */
   answer?(question: Question): Promise<MemberAnswer['answer']> | undefined
 }
@@ -67,6 +69,12 @@ export class GroupClient {
       this.#writer = undefined
     })
     return this.#writer
+  }
+
+  /** See `OpenConsumer.abortHandler`. Returns undefined if no call is running. */
+  abortHandlers(): Promise<unknown> | undefined {
+    const running = [...this.consumers].flatMap((consumer) => consumer.abortHandler?.() ?? [])
+    return running.length === 0 ? undefined : Promise.all(running)
   }
 
   async close(): Promise<void> {

@@ -130,6 +130,8 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   asked?: readonly number[] | undefined
   /** See `ConsumerGroup.setBlocked`. Older nodes ignore it. */
   blockedTimeoutMs?: number | undefined
+  /** See `ConsumerGroup.beginLeaving`. Older coordinators ignore it, so the member keeps its partitions until it leaves. */
+  isLeaving?: boolean | undefined
 }
 
 /**

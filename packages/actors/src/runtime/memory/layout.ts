@@ -45,6 +45,8 @@ export const HEADER_STORE_WAIT_MS_AT = 9
 export const HEADER_SCRATCH_AT = 10
 /** The `timeoutMs` of a shared log, or else 0. Written by the opener, constant. */
 export const HEADER_SHARED_TIMEOUT_MS_AT = 11
+/** 1: the opener's `close` has begun, although the log may still accept work. Written by the opener. */
+export const HEADER_SHUTDOWN_AT = 12
 /** Number of the host's own client slot. */
 export const HOST_CLIENT = 0
 

@@ -413,6 +413,7 @@ const member = z.object({
   blockedMs: count.optional(),
   isCutOff: z.boolean().optional(),
   blockedTimeoutMs: count.optional(),
+  isLeaving: z.boolean().optional(),
 })
 
 const question = z.discriminatedUnion('kind', [

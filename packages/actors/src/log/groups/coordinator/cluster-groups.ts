@@ -159,10 +159,11 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     )
   }
 
-  async groupShare({ group, member: id }: Membership): Promise<Share[]> {
+  async groupShare({ group, member: id, isLeaving }: Membership): Promise<Share[]> {
     const member = this.#members.get(id)
     if (member === undefined) throw consumerFencedError(group)
     if (member.failure !== undefined) throw member.failure
+    if (isLeaving && !member.state.isLeaving) this.#heartbeat(member, { isLeaving })
     const { topic, createdMs, shares } = member.state
     // This process may first learn of new partitions from the coordinator.
     await this.#options.grow(

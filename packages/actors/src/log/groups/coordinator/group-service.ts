@@ -304,7 +304,9 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async groupShare(membership: Membership): Promise<Share[]> {
     this.#requireOpen()
-    return this.#groupOf(membership).share(membership.member)
+    const group = this.#groupOf(membership)
+    if (membership.isLeaving) group.beginLeaving(membership.member)
+    return group.share(membership.member)
   }
 
   async isAssigned(membership: Membership): Promise<boolean> {

@@ -11,10 +11,12 @@ import {
   TIMER_MS_MAX,
   WalrusError,
 } from '@walrus-log/core'
+import { inNoContext } from '../../../runtime/async-context.js'
 import * as z from '../../../runtime/schema.js'
 import type { LogRecord } from '../../read/batch.js'
 import type { CallOptions } from '../../shared/options.js'
 import type { Transaction } from '../../transaction/transaction-options.js'
+import { errorText } from '../dead-letters.js'
 import { Slots } from './slots.js'
 
 /** The second argument of the function passed to `each`. */
@@ -180,6 +182,16 @@ export function markAsForwarder(deliver: Deliver<never>): void {
   relays.add(deliver)
 }
 
+const subscriptions = new WeakSet<object>()
+
+/**
+ * Declares that `deliver` sends its records to entities. A closing log waits for their answers instead of aborting the calls, and if
+ * `retryMs` throws, the attempt does not count.
+ */
+export function markAsSubscription(deliver: Deliver<never>): void {
+  subscriptions.add(deliver)
+}
+
 const longestPauses = new WeakMap<RetryPause, number>()
 
 /** Declares that the function never returns a delay longer than `pauseMsMax`. */
@@ -202,11 +214,12 @@ export interface FilledEachOptions
   > {
   parallel: number
   order: DeliveryOrder
-  /** Rethrows errors of the user's function, and throws `INVALID_ARGUMENT` if it returns an invalid delay. */
+  /** Throws a `RetryFault` if the user's function returns an invalid delay, or throws anything but the attempt's error. */
   pauseMs: RetryPause
   /** The longest delay that `pauseMs` can return. */
   pauseMsMax: number
   countsCrashes: boolean
+  isSubscription: boolean
   /** Set for `transform`. */
   transform?: { max: number; onAssigned: TransformOptions['onAssigned'] }
 }
@@ -236,9 +249,11 @@ export function checkEach(deliver: unknown, options: EachOptions, topic: string)
     throw invalid('deadLetters', `dead letters in ${topic} itself would be redelivered forever; name another topic`)
   }
   const countsCrashes = deadLetters !== undefined && !relays.has(deliver)
-  const filled = { ...checked, parallel, countsCrashes }
-  if (typeof retryMs === 'function')
-    return { ...filled, pauseMs: checkedPause(retryMs), pauseMsMax: longestPauses.get(retryMs) ?? PAUSE_MS_MAX }
+  const filled = { ...checked, parallel, countsCrashes, isSubscription: subscriptions.has(deliver) }
+  if (typeof retryMs === 'function') {
+    const pauseMs = filled.isSubscription ? retryMs : checkedPause(retryMs)
+    return { ...filled, pauseMs, pauseMsMax: longestPauses.get(retryMs) ?? PAUSE_MS_MAX }
+  }
   const pauses = [...retryMs]
   const pauseMsMax = pauses.length === 0 ? PAUSE_MS_MAX : pauses.reduce((one, other) => Math.max(one, other))
   return { ...filled, pauseMs: (attempt) => pauses[attempt - 1], pauseMsMax }
@@ -266,13 +281,30 @@ export function warningOfResults<Value>(handle: Transform<Value>): Transform<Val
   }
 }
 
-function checkedPause(pauseMs: RetryPause): RetryPause {
-  return (attempt, error) => {
-    const ms: unknown = pauseMs(attempt, error)
-    if (ms === undefined || isPause(ms)) return ms
-    throw invalid('retryMs', `retryMs returned ${shown(ms)}; return ${PAUSE_WORDS}, or undefined to stop retrying`)
+/** A fault of the user's `retryMs`. Its `cause` is what that function threw, or else the attempt's error. */
+export class RetryFault extends Error {
+  /** `attempt` names the record and its error. */
+  errorFor(attempt: string): WalrusError {
+    const message = `retryMs ${this.message} for ${attempt}; it must return ${PAUSE_WORDS}, or undefined to stop retrying`
+    return new WalrusError('INVALID_ARGUMENT', message, { field: 'retryMs', cause: this.cause })
   }
 }
+
+function checkedPause(pauseMs: RetryPause): RetryPause {
+  return (attempt, error) => {
+    let ms: unknown
+    try {
+      ms = inNoContext(() => pauseMs(attempt, error))
+    } catch (cause) {
+      throw cause === error ? error : new RetryFault(`threw ${summaryOf(cause)}`, { cause })
+    }
+    if (ms === undefined || isPause(ms)) return ms
+    throw new RetryFault(`returned ${shown(ms)}`, { cause: error })
+  }
+}
+
+/** An error's first line, in quotes. */
+export const summaryOf = (error: unknown): string => JSON.stringify(errorText(error).split('\n', 1)[0])
 
 function invalid(field: string, message: string): WalrusError {
   return new WalrusError('INVALID_ARGUMENT', message, { field })

@@ -6,6 +6,7 @@ import {
   type Question,
   type Repair,
   RetryScheduler,
+  systemErrorCode,
   TIMER_MS_MAX,
   WalrusError,
 } from '@walrus-log/core'
@@ -18,13 +19,15 @@ import { isOutage, retryThroughOutage } from '../../client/outages.js'
 import type { TopicPlace } from '../../client/place.js'
 import { isReadTurnOver } from '../../client/turn.js'
 import type { LogRecord } from '../../read/batch.js'
+import { closedError } from '../../shared/errors.js'
 import type { FilledConsumerOptions } from '../../shared/options.js'
 import type { ConsumerSession } from '../consumer-session.js'
 import { DeadLetters, errorText, letterHeaders } from '../dead-letters.js'
 import type { PartitionWatch } from '../partition-watch.js'
+import { inEmptyContexts } from './call-context.js'
 import { CallSignals, HandlerCall } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
-import type { Deliver, FilledEachOptions } from './each-options.js'
+import { type Deliver, type FilledEachOptions, RetryFault, summaryOf } from './each-options.js'
 import { findLoaded, listInFlight } from './in-flight.js'
 import type { SlotUser } from './slots.js'
 import type { TransformRun } from './transform-run.js'
@@ -89,6 +92,9 @@ export class EachRun implements Contender, SlotUser {
   #isStalled = false
   #isYielding = false
   #calls = 0
+  /** The calls that have neither returned nor been given up. Unlike `running`, this still falls after `stop`. */
+  #unreturned = 0
+  #onReturned: (() => void) | undefined
   /** When the first call of this turn of the event loop started. The others share that time. */
   #turnStart: { ms: number } | undefined
   #immediate: NodeJS.Immediate | undefined
@@ -110,11 +116,12 @@ export class EachRun implements Contender, SlotUser {
     this.#deadlines = timeoutMs === undefined ? undefined : new CallDeadlines(timeoutMs)
     this.#exclusion = Exclusion.of(parts.client)
     this.#parts = parts
-    this.#deliver = tracedHandler(
+    const traced = tracedHandler(
       { topic: parts.topic.config.name, group: parts.group },
       deliver,
       timeoutMs === undefined ? undefined : ({ signal }) => signal,
     )
+    this.#deliver = inEmptyContexts(traced)
     this.#options = options
   }
 
@@ -189,6 +196,22 @@ export class EachRun implements Contender, SlotUser {
     this.#signals.stop()
   }
 
+  /** After `stop`: resolves when the aborted calls have returned. Undefined if they already have. */
+  untilReturned(): Promise<void> | undefined {
+    if (this.#unreturned === 0) return undefined
+    const earlier = this.#onReturned
+    return new Promise((resolve) => {
+      this.#onReturned = () => {
+        earlier?.()
+        resolve()
+      }
+    })
+  }
+
+  get isSubscription(): boolean {
+    return this.#options.isSubscription
+  }
+
   /** Starts no new calls. `run` resolves when the running ones have finished. */
   finish(): void {
     this.#isFinishing = true
@@ -232,6 +255,7 @@ export class EachRun implements Contender, SlotUser {
     const { client, session, options } = this.#parts
     this.#isDrained = false
     this.#awaitsAssignment = false
+    if (this.#isEnding()) return this.#handOver()
     // Without `follow`, stop at the partitions' true ends, which other processes may have advanced.
     const refreshes = (!options.follow || client.isReadOnly) && !session.held.hasMore
     this.#hasStaleEnds = client.hasOtherWriters && !refreshes
@@ -242,6 +266,18 @@ export class EachRun implements Contender, SlotUser {
       await session.held.offer()
     } catch (error) {
       if (this.#isFatal(error)) this.#unreadable = { error }
+    }
+  }
+
+  /** While the last calls finish, releases the partitions that have none. A failure must not abort those calls. */
+  async #handOver(): Promise<void> {
+    const { client, session } = this.#parts
+    if (this.#isOver) return
+    if (session.mayBeginLeaving) session.beginLeaving()
+    try {
+      await session.maybeRebalance()
+    } catch (error) {
+      if (!isOutage(client, error)) this.#failure ??= { error }
     }
   }
 
@@ -266,7 +302,8 @@ export class EachRun implements Contender, SlotUser {
 
   /** Whether the read loop has work that no watermark signals. */
   get #hasWork(): boolean {
-    return this.#isDrained || (this.#wantsRecords && this.#parts.session.held.canOffer)
+    const { session } = this.#parts
+    return this.#isDrained || (this.#isEnding() ? session.mayBeginLeaving : this.#wantsRecords && session.held.canOffer)
   }
 
   get #isOver(): boolean {
@@ -320,6 +357,7 @@ export class EachRun implements Contender, SlotUser {
       this.#turnStart ??= { ms: this.#nowMs }
       const call: HandlerCall<LogRecord> = new HandlerCall(this.#signals, delivery, this.#turnStart)
       delivery.note = call
+      this.#unreturned++
       const context = transform === undefined ? HandlerCall.contextOf(call) : transform.begin(call)
       this.#deadlines?.start(call, this.#nowMs)
       try {
@@ -331,7 +369,9 @@ export class EachRun implements Contender, SlotUser {
       }
       HandlerCall.end(call)
       const records = transform?.end(context)
-      if (this.#isStopped || delivery.note !== call) return
+      if (delivery.note !== call) return
+      if (--this.#unreturned === 0) this.#onReturned?.()
+      if (this.#isStopped) return
       this.#deadlines?.end(call)
       delivery.note = undefined
       if (failure !== undefined) await this.#failed(call, failure.error)
@@ -348,6 +388,7 @@ export class EachRun implements Contender, SlotUser {
   async #abort(call: HandlerCall<LogRecord>, error: WalrusError, isLast = false): Promise<boolean> {
     const delivery = HandlerCall.deliveryOf(call)
     delivery.note = undefined
+    this.#unreturned--
     this.#deadlines?.end(call)
     HandlerCall.abort(call, error)
     HandlerCall.end(call)
@@ -399,22 +440,50 @@ export class EachRun implements Contender, SlotUser {
   /** Resolves to whether the record has become a dead letter. With `isLast`, it is not retried. */
   async #failed(call: HandlerCall<LogRecord>, error: unknown, isLast = false): Promise<boolean> {
     const delivery = HandlerCall.deliveryOf(call)
+    if (!isLast && this.#isCausedByShutdown(error)) {
+      if (this.#parts.client.isShuttingDown) this.#failure ??= { error: closedError() }
+      delivery.note = HandlerCall.noteOf(call)
+      this.deliveries.putBack(delivery)
+      return false
+    }
     // The copy drops the reference to a longer message.
     delivery.note = { ...HandlerCall.noteOf(call), error: Buffer.from(errorText(error)).toString() }
     const attempts = delivery.tries + 1
-    let dueMs = 0
+    let pauseMs: number | undefined
     try {
-      if (!delivery.of.isGone) {
-        const pauseMs = isLast ? undefined : this.#options.pauseMs(attempts, error)
-        if (pauseMs !== undefined) dueMs = Math.max(Math.ceil(this.#nowMs + pauseMs), 0)
-        else if (this.#deadLetters === undefined) throw error
-        else return this.#deadLetter(delivery, attempts, error)
-      }
-    } catch (fatal) {
-      if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
+      if (delivery.of.isGone) pauseMs = 0
+      else if (!isLast) pauseMs = this.#options.pauseMs(attempts, error)
+    } catch (thrown) {
+      const attempt = `attempt ${attempts} of ${this.#nameOf(delivery)}, which failed with ${summaryOf(error)}`
+      this.#maybeFail(thrown instanceof RetryFault ? thrown.errorFor(attempt) : thrown)
+      if (this.isSubscription && !(thrown instanceof RetryFault)) this.deliveries.putBack(delivery)
+      else this.deliveries.failed(delivery, 0)
+      return false
     }
-    this.deliveries.failed(delivery, dueMs)
+    if (pauseMs === undefined && this.#deadLetters !== undefined) return this.#deadLetter(delivery, attempts, error)
+    if (pauseMs === undefined) this.#maybeFail(error)
+    this.deliveries.failed(delivery, pauseMs === undefined ? 0 : Math.max(Math.ceil(this.#nowMs + pauseMs), 0))
     return false
+  }
+
+  /** Once the log is closing, any error may be. While only this consumer stops, its handler may share its signal, or use what was closed. */
+  #isCausedByShutdown(error: unknown): boolean {
+    const { client, options } = this.#parts
+    if (client.isShuttingDown) return true
+    const isAborted = options.signal?.aborted === true
+    if (!(isAborted || this.#isFinishing)) return false
+    const isCause = (cause: unknown): boolean =>
+      systemErrorCode(cause) === 'CLOSED' || (isAborted && cause === options.signal!.reason)
+    try {
+      return isCause(error) || isCause((error as Error | undefined)?.cause)
+    } catch {
+      // A handler can throw an object whose getters throw.
+      return false
+    }
+  }
+
+  #maybeFail(error: unknown): void {
+    if (this.#isFatal(error)) this.#failure ??= { error }
   }
 
   /** Resolves to whether the dead letter was written. Otherwise the record is retried at `dueMs`. */
@@ -430,7 +499,7 @@ export class EachRun implements Contender, SlotUser {
       }
       return true
     } catch (fatal) {
-      if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
+      this.#maybeFail(fatal)
       // The group's next consumer retries it, or this one after the outage.
       this.deliveries.failed(delivery, dueMs)
       return false
@@ -505,7 +574,7 @@ export class EachRun implements Contender, SlotUser {
       this.#isStalled = false
     } catch (error) {
       this.#isStalled = true
-      if (this.#isFatal(error)) this.#failure ??= { error }
+      this.#maybeFail(error)
     }
     stall?.cancel()
     this.#isCommitting = false

@@ -48,6 +48,16 @@ export class Each {
     this.#run?.stop(reason)
   }
 
+  /** Whether an application's handler is in use. */
+  get hasHandler(): boolean {
+    return this.#run?.isSubscription === false
+  }
+
+  /** See `EachRun.untilReturned`. */
+  untilReturned(): Promise<void> | undefined {
+    return this.#run?.untilReturned()
+  }
+
   /** Starts no more calls. Resolves when the running ones have ended, or after `deadlineMs`. */
   async finish(deadlineMs: number): Promise<void> {
     if (this.#running === undefined) return

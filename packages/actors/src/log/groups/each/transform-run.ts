@@ -1,6 +1,7 @@
 // The steps that `consumer.transform` adds to `each`. Loaded only when it is used.
 
 import { type Delivery, type OpenRecords, type RetryScheduler, systemErrorCode } from '@walrus-log/core'
+import { inNoContext } from '../../../runtime/async-context.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import type { LogRecord } from '../../read/batch.js'
@@ -93,7 +94,7 @@ export class TransformRun {
     if (onAssigned === undefined) return undefined
     if (!this.#assigned.has(partition)) {
       const call = Promise.resolve(this.#lastAssigned[partition.partition])
-        .then(() => onAssigned(partition.partition))
+        .then(() => inNoContext(() => onAssigned(partition.partition)))
         .then(
           () => void this.#assigned.set(partition, null),
           (error) => onError(error, false),
