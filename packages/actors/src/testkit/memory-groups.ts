@@ -94,6 +94,7 @@ export class MemoryGroups {
     const { group, moves } = member.of
     member.state = state
     member.wake()
+    if (state.isLeaving) group.beginLeaving(id)
     group.release(id, state.released)
     while (member.state === state && this.#members.has(id)) {
       const shares = group.shareNow(id)

@@ -152,7 +152,7 @@ export class GroupCoordinator {
     }
   }
 
-  #attendanceOf({ id, released }: DistantMember, member: Member): Attendance | null {
+  #attendanceOf({ id, released, isLeaving }: DistantMember, member: Member): Attendance | null {
     const { group, failure } = member
     if (failure !== undefined) {
       // If the member calls again, it joins as a new member.
@@ -160,6 +160,7 @@ export class GroupCoordinator {
       throw failure
     }
     if (group === undefined) return null
+    if (isLeaving) group.group.beginLeaving(id)
     group.group.release(id, released)
     const shares = group.group.shareNow(id)
     // Wait until the other members have proved to be alive. If one has just died, its partitions are about to be reassigned.
