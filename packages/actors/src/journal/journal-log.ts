@@ -1,7 +1,9 @@
 import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../log/append/own-producer.js'
+import { whenLost } from '../log/client/loss-listeners.js'
 import { openOwnedTopic } from '../log/owned-topic.js'
 import type { LogRecord } from '../log/read/batch.js'
+import { partitionLosses } from '../log/shared/losses.js'
 import type { TopicOptions } from '../log/shared/options.js'
 import type { Topic } from '../log/topic.js'
 import { CODECS } from '../log/values/codec.js'
@@ -39,6 +41,9 @@ export class JournalLog {
   /** Offset of the next record. */
   offsetNext: number
   readonly #offsetFirst: number
+  /** The topic's count of losses, to which the offsets apply. */
+  readonly #losses: number
+  readonly #stopWatching: () => void
 
   private constructor(
     topic: Topic<unknown>,
@@ -46,7 +51,11 @@ export class JournalLog {
     first: number,
     next: number,
     definition: Versioned,
+    onLost: (error: Error) => void,
   ) {
+    const { client, place } = topic.parts
+    this.#stopWatching = whenLost(client, place, 0, onLost)
+    this.#losses = partitionLosses(client.memory, place.partitions)[0]
     this.#version = versionHeaders(definition)
     this.name = topic.name
     this.#topic = topic
@@ -56,10 +65,12 @@ export class JournalLog {
     this.offsetNext = next
   }
 
+  /** `onLost` is called if the topic loses records while the journal is open. */
   static async open(
     walrus: ContextParts['walrus'],
     { topic: name, ...options }: JournalOptions & { topic: string },
     definition: Versioned,
+    onLost: (error: Error) => void,
   ): Promise<JournalLog> {
     const topic = await openOwnedTopic(walrus, name, 'journal', { ...options, partitions: 1, codec: 'msgpack' })
     await refuseNewerJournal(topic, definition)
@@ -68,7 +79,7 @@ export class JournalLog {
       // Fences earlier owners, including their appends in flight.
       await producer.ready()
       const { first, next } = topic.offsets()[0]
-      return new JournalLog(topic, producer, first, next, definition)
+      return new JournalLog(topic, producer, first, next, definition, onLost)
     } catch (error) {
       await producer.close().catch(ignore)
       throw error
@@ -119,11 +130,12 @@ export class JournalLog {
   }
 
   async trim(before: number): Promise<void> {
-    if (before > this.#offsetFirst) await this.#topic.trimAsOwner(0, before)
+    if (before > this.#offsetFirst) await this.#topic.trimAsOwner(0, before, this.#losses)
   }
 
   /** Waits for appends in flight. Never rejects, because their callers get the errors. */
   async close(): Promise<void> {
+    this.#stopWatching()
     await this.#producer.close().catch(ignore)
   }
 

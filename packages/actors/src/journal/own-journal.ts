@@ -146,7 +146,8 @@ export class OwnJournal implements JournalStore {
       )
     }
     this.#checkTopic(topic)
-    return JournalLog.open(this.#context.walrus, { ...given, topic }, this.#options)
+    const onLost = (error: Error): void => void (this.#isClosed || this.#context.fail(error, 'restart'))
+    return JournalLog.open(this.#context.walrus, { ...given, topic }, this.#options, onLost)
   }
 
   /** Stops the actor if the topic name is invalid, because a restart cannot fix that. Its messages are refused with the reason. */

@@ -305,12 +305,13 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Like `trim`, for the journal or the entities that own the topic. Only they know which records are no longer needed.
+   * Like `trim`, for the journal or the entities that own the topic. Only they know which records are no longer needed. See
+   * `TrimRequest` for `losses`.
    * @internal
    */
-  async trimAsOwner(partition: number, before: number): Promise<void> {
+  async trimAsOwner(partition: number, before: number, losses?: number): Promise<void> {
     this.#client.requireAccepting()
-    await this.#client.control.trim({ ...this.#slot, before, partition, isOwner: true })
+    await this.#client.control.trim({ ...this.#slot, before, partition, isOwner: true, losses })
   }
 
   /**

@@ -118,9 +118,9 @@ test('a follow reply contains all new batches or none, and never more than 64 Ki
   const { batches } = await done(node.follow(key, 0, 1000))
   const read = (await done(node.read(key, 0)))!
   expect(batches).toEqual({ first: 0, next: 2, bytes: Buffer.from(read.bytes) })
-  expect(await done(node.follow(key, 0, batches!.bytes.length - 1))).toEqual({ first: 0, next: 2 })
+  expect(await done(node.follow(key, 0, batches!.bytes.length - 1))).toEqual({ first: 0, next: 2, divergences: [] })
   await done(append(producer, 'x'.repeat(70_000)))
-  expect(await done(node.follow(key, 2, 2 ** 30))).toEqual({ first: 0, next: 3 })
+  expect(await done(node.follow(key, 2, 2 ** 30))).toEqual({ first: 0, next: 3, divergences: [] })
 })
 
 test('a follow reply contains no trimmed records', async () => {
@@ -128,7 +128,7 @@ test('a follow reply contains no trimmed records', async () => {
   const producer = topic.producer()
   for (const value of ['a', 'b']) await done(append(producer, value))
   await done(node.trim(key, 1))
-  expect(await done(node.follow(key, 0, 1000))).toEqual({ first: 1, next: 2 })
+  expect(await done(node.follow(key, 0, 1000))).toEqual({ first: 1, next: 2, divergences: [] })
 })
 
 test('a record that only the leader has is not returned', async () => {

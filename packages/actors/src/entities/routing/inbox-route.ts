@@ -251,6 +251,12 @@ export class InboxRoute extends EntityRoute {
           for (const call of [...this.#calls.values()]) this.#deny(call, error)
           return
         }
+        if (code === 'LOG_DIVERGED') {
+          // The next shard may have the same epoch as the lost one, and needs the open calls all the same.
+          this.#epoch = -1
+          offset = (error as WalrusError).offset
+          continue
+        }
         if (code === 'OFFSET_OUT_OF_RANGE') return this.#refuseAll(answersGone(error))
         if (code === 'CLOSED' || code === 'UNKNOWN_TOPIC') return this.#refuseAll(error)
         if (!isOutage(error) && String(error) !== reported) {

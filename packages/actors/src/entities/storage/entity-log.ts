@@ -68,6 +68,8 @@ export interface LogPartition {
   read(from: number, signal?: AbortSignal): AsyncIterable<StoredBatch>
   lookup(): RecordLookup<StoredRecord>
   trim(before: number): Promise<void>
+  /** Calls `onLost` if the partition loses records before the signal aborts. */
+  whenLost?(signal: AbortSignal, onLost: (error: Error) => void): void
 }
 
 /** A writer that shares its partition with others. */

@@ -1,14 +1,16 @@
 // Implements `EntityLog` on real topics. It creates the four topics of an entity type, and provides their writers, their readers, and the
 // group that assigns partitions to runners.
 
-import { type Assignment, type TopicOwner, WalrusError } from '@walrus-log/core'
+import { type Assignment, type TopicOwner, WalrusError, whenAborted } from '@walrus-log/core'
 import { type AckState, offsetOf } from '../../log/append/ack.js'
 import type { OwnProducer } from '../../log/append/own-producer.js'
+import { whenLost } from '../../log/client/loss-listeners.js'
 import { encodedProducer } from '../../log/groups/dead-letters.js'
 import { memberIdentity, type OpenConsumer } from '../../log/groups/group-client.js'
 import { openOwnedTopic } from '../../log/owned-topic.js'
 import { readStored } from '../../log/read/reader.js'
 import { lookUpRecords, type RecordLookup } from '../../log/read/record-lookup.js'
+import { partitionLosses } from '../../log/shared/losses.js'
 import { checkReadOptions, type TopicOptions } from '../../log/shared/options.js'
 import type { Topic } from '../../log/topic.js'
 import { CODECS, EncodedHeaders } from '../../log/values/codec.js'
@@ -90,7 +92,7 @@ async function join(
   const { groups } = access
   const { name: topic, createdMs } = place.config
   await groups.link()
-  const cursorWriter = await groups.writer()
+  const cursorWriter = (await groups.writer()).forTopic(place)
   const request = { client: client.client, life: groups.life, group: NAME, topic, createdMs }
   const start = { from: 'start', ends: undefined, identity: memberIdentity(), blockedTimeoutMs } as const
   const member = await client.control.joinGroup({ ...request, ...start })
@@ -116,6 +118,8 @@ export class EntityTopicPartition implements LogPartition {
   readonly #topic: Topic<unknown>
   readonly #partition: number
   readonly #batchBytes: number
+  /** The count of losses when a shard last began to rely on the partition. Its trims apply to that count. */
+  #losses: number | undefined
 
   constructor(topic: Topic<unknown>, partition: number, batchBytes = Number.POSITIVE_INFINITY) {
     this.name = `${topic.name}/${partition}`
@@ -166,7 +170,15 @@ export class EntityTopicPartition implements LogPartition {
   }
 
   async trim(before: number): Promise<void> {
-    if (before > this.#topic.offsets()[this.#partition].first) await this.#topic.trimAsOwner(this.#partition, before)
+    if (before > this.#topic.offsets()[this.#partition].first)
+      await this.#topic.trimAsOwner(this.#partition, before, this.#losses)
+  }
+
+  whenLost(signal: AbortSignal, onLost: (error: Error) => void): void {
+    const { client, place } = this.#topic.parts
+    if (!client.isForwarded || signal.aborted) return
+    whenAborted(signal, whenLost(client, place, this.#partition, onLost))
+    this.#losses = partitionLosses(client.memory, place.partitions)[this.#partition]
   }
 
   /** The producer takes encoded values, so that a value that cannot be stored is refused before it gets a sequence. */

@@ -12,6 +12,8 @@ export interface ProducerIdentity {
   epoch: number
   /** The last accepted sequence in each partition, or -1 if there is none. */
   lastSequences: readonly number[]
+  /** See `OpenedProducer`. */
+  losses?: readonly number[] | undefined
 }
 
 /** A producer without a `producerId` has no predecessor. */
@@ -37,8 +39,8 @@ export class ProducerName {
     this.#client = client
     this.#request = { topic: topic.config.name, slot: topic.partitions[0].slot, name, partition: partition ?? null }
     this.opening = client.control.openProducer(this.#request).then(
-      ({ id, epoch, lastSequences }: OpenedProducer) => {
-        this.identity = { id, epoch, lastSequences }
+      ({ id, epoch, lastSequences, losses }: OpenedProducer) => {
+        this.identity = { id, epoch, lastSequences, losses }
       },
       (error) => {
         this.error = error
@@ -48,10 +50,10 @@ export class ProducerName {
 
   /** In a cluster, extends the identity to partitions that were added since the producer was opened. */
   async resume(): Promise<void> {
-    const { id, epoch, lastSequences: known } = this.require()
+    const { id, epoch, lastSequences: known, losses } = this.require()
     const resumed = { epoch, from: known.length }
     const { lastSequences } = await this.#client.control.openProducer({ ...this.#request, resumed })
-    this.identity = { id, epoch, lastSequences: [...known, ...lastSequences.slice(known.length)] }
+    this.identity = { id, epoch, lastSequences: [...known, ...lastSequences.slice(known.length)], losses }
   }
 
   get isOpening(): boolean {

@@ -4,16 +4,19 @@
 import {
   BATCH_BYTES_MAX,
   CLUSTER_BATCH_BYTES_MAX,
+  CURSOR_TOPIC,
   checkProducerName,
   invalidOption,
   WalrusError,
 } from '@walrus-log/core'
+import { LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { decodeRefusal, isFenced, isTimeout, mayBeStored } from '../lanes/outcome.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 import { durabilityLevel } from '../shared/durability.js'
 import { closedError } from '../shared/errors.js'
+import { logLosses } from '../shared/losses.js'
 import type { ProducerOptions } from '../shared/options.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import { CODECS } from '../values/codec.js'
@@ -54,6 +57,8 @@ export class ProducerLanes {
   readonly #owner: Owner
   /** The strongest durability of any lane so far. A lane that replaces a released one must not promise less. */
   #level = 0
+  /** For a producer of commits: the log's count of losses when it was created. See `CursorWriter`. */
+  readonly #logLosses: number | undefined
 
   constructor(client: LogClient, topic: TopicPlace, options: ProducerOptions, owner: Owner) {
     const { partition, producerId } = options
@@ -70,6 +75,7 @@ export class ProducerLanes {
     this.#client = client
     this.timeouts = owner.shortLived?.timeouts ?? new Timeouts()
     this.#fixed = partition
+    this.#logLosses = topic.config.name === CURSOR_TOPIC ? logLosses(client.memory) : undefined
     this.#topic = topic
     this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
     let shared: SharedPartition | undefined
@@ -233,6 +239,9 @@ export class ProducerLanes {
     const producer = { producerId: id, epoch, sequenceNext, level: this.#level }
     const lane = this.#client.openLane(partitions[partition], producer, onRefused)
     if (shortLived !== undefined) lane.setProducerId(shortLived.idOf(lane.lane))
+    const losses =
+      this.name === undefined ? this.#logLosses : this.identity.losses && (this.identity.losses[partition] ?? 0)
+    if (losses !== undefined) this.#client.memory.words[laneAt(lane.lane) + LANE_LOSSES_AT] = losses + 1
     return lane
   }
 }

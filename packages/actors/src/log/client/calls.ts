@@ -17,6 +17,8 @@ export interface TrimRequest extends TopicSlot {
   partition?: number
   /** Whether the caller is the journal or entity type that owns the topic. Only the owner may trim such a topic. */
   isOwner?: boolean
+  /** For a remote log: the count of losses to which `before` applies, if it is an offset in `partition`. */
+  losses?: number | undefined
 }
 
 /** The range of offsets in a partition. */
@@ -83,6 +85,8 @@ export interface OpenedProducer {
   epoch: number
   /** The last accepted sequence in each partition, or -1 if there is none or the partition was not opened. */
   lastSequences: number[]
+  /** For a remote log: each partition's count of losses, to which the sequences apply. */
+  losses?: number[]
 }
 
 /** Calls that any thread can make to the host. */

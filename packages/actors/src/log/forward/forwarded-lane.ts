@@ -13,13 +13,15 @@ import {
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
+import { LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { encodeDenial, encodeOwnerTimeout, encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
 import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
 import { lanePlace, type WriterLane } from '../lanes/writer-lane.js'
-import type { Destination, DistantPartition, PartitionEnds } from '../shared/destination.js'
+import type { BeforeSend, Destination, DistantPartition, PartitionEnds } from '../shared/destination.js'
 import type { Machine } from '../shared/machine.js'
 import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
+import { CHECKED } from './loss-watch.js'
 
 /** The limit on bytes in flight per lane. Any more would only queue up at the node. */
 const BYTES_MAX = 4 * 1024 * 1024
@@ -31,6 +33,8 @@ const LAST_ANSWER_MS = 200
 
 /** The leader assigns the real values. These placeholders make the header valid until then. */
 const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
+
+const DIVERGED = encodeRefusal('diverged')
 
 interface SentBatch {
   bytes: number
@@ -56,6 +60,10 @@ export interface ForwardedLaneOptions {
   onAcknowledged: (offset: number) => void
   /** See `ProducedBatch.onEnds`. */
   onEnds?: (ends: PartitionEnds) => void
+  /** The current count of the losses that concern the lane's batches. */
+  losses?: () => number
+  /** See `LossWatch.beforeChange`. */
+  beforeSend?: BeforeSend
   /** Called when no batch is in flight any more. */
   onIdle: () => void
 }
@@ -110,6 +118,7 @@ export class ForwardedLane {
     this.#ahead.refresh()
     // The producer may release a settled lane at any moment. Batches that are visible after that belong to the slot's next lane.
     if (!this.lane.isAlive) return
+    if (this.#hasDiverged) return this.#failAll(DIVERGED, DIVERGED)
     while (this.#bytes < BYTES_MAX) {
       const at = this.#ahead.next()
       if (at < 0) return
@@ -117,6 +126,15 @@ export class ForwardedLane {
       this.#sendOne(region, batchAt)
     }
   }
+
+  get #hasDiverged(): boolean {
+    const { memory, losses } = this.#options
+    const assumed = memory.words[laneAt(this.lane.lane) + LANE_LOSSES_AT] - 1
+    return assumed >= 0 && losses !== undefined && assumed !== losses()
+  }
+
+  /** The check may find a loss, so the batch goes through `send` again. */
+  readonly #beforeSend: BeforeSend = () => this.#options.beforeSend?.()?.then(() => Promise.reject(CHECKED))
 
   #sendOne(region: Region, at: number): void {
     const batch: SentBatch = {
@@ -139,6 +157,7 @@ export class ForwardedLane {
       isResent: doubt.attempts++ > 0,
       onEnds,
       onProgress: this.#progressed,
+      beforeSend: this.#beforeSend,
     }
     this.#scheduleTimeoutCheck()
     destination.append(place, produced).then(
@@ -163,6 +182,7 @@ export class ForwardedLane {
     else if (code === 'OUT_OF_SEQUENCE' && batch.isFirst) this.#settle(batch, encodeRefusal('sequence'))
     else if (isFinalRefusal(error) && batch === this.#sent[0]) this.#denied(error)
     else this.#sendAgain()
+    if (error === CHECKED) this.#endBackoff()
   }
 
   /** Fails the lane after its first batch was denied. Waits one turn, so that the denials of the other batches in flight can arrive first. */

@@ -6,6 +6,7 @@ import {
   batchLength,
   batchRecordCount,
   type CallMessage,
+  CURSOR_TOPIC,
   freeBytes,
   internStrings,
   isDenial,
@@ -40,6 +41,7 @@ import type {
 } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { TaskFailed } from '../shared/events.js'
+import { logLosses, staleTrimError } from '../shared/losses.js'
 import type { Machine } from '../shared/machine.js'
 import { SharedDenials } from '../shared/shared-denials.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
@@ -47,6 +49,7 @@ import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
 import { ForwardedLane } from './forwarded-lane.js'
 import { GrowthWatch, type WatchedTopic } from './growth-watch.js'
+import { type CheckedTopic, LossWatch } from './loss-watch.js'
 import type { ForwardedPartition, ForwardingCalls } from './messages.js'
 import { OversizedBatchCache } from './oversized-batch-cache.js'
 import { ANSWERS_MAX, TailCache } from './tail-cache.js'
@@ -64,8 +67,9 @@ interface OpenPartition {
   place: ForwardedPartition
   shared: SharedPartition
   topic: WatchedTopic
-  /** Whether a request to watch the partition's end is in flight. */
-  isFollowed: boolean
+  checked: CheckedTopic
+  /** While the partition's end is being watched: its count of losses when that began. */
+  followedAt: number | undefined
   /** Wakes the fetches that are waiting for the partition's end to advance. */
   waiting: Set<() => void>
   /** How many more responses may include batches. Only a reader that has caught up renews the credit, so lagging readers cause no prefetch. */
@@ -89,7 +93,7 @@ const ANSWER_MS = 50
  * Replaces the segment writer for a remote log. It takes the producers' batches from the same lanes and sends them to the `Destination`, to
  * which it also relays the host's calls. It runs in the forwarding thread's event loop, and only that thread may use it.
  *
- * Invariant: only this class moves the acknowledged point of the partitions in `#partitions`, and never backwards.
+ * Invariant: only this class moves the acknowledged point of the partitions in `#partitions`. Only `#losses` moves it backwards.
  */
 export class ForwardingLoop {
   readonly #options: ForwardingLoopOptions
@@ -99,6 +103,7 @@ export class ForwardingLoop {
   readonly #kept: OversizedBatchCache
   readonly #followed: TailCache
   readonly #growth: GrowthWatch
+  readonly #losses: LossWatch
   readonly #denials: SharedDenials
   readonly #blocked: BlockedThreads
   readonly #partitions = new Map<number, OpenPartition>()
@@ -119,6 +124,7 @@ export class ForwardingLoop {
     this.#kept = new OversizedBatchCache(machine)
     this.#followed = new TailCache(machine)
     this.#growth = new GrowthWatch(machine)
+    this.#losses = new LossWatch(memory, options.destination, (slot) => this.#lost(slot))
     this.#denials = new SharedDenials(memory)
     this.#blocked = new BlockedThreads(memory.words, machine)
     this.#ready = new ReadyBits(memory, writer)
@@ -142,14 +148,15 @@ export class ForwardingLoop {
     close: async (slot) => this.#close(slot),
     stop: () => this.#stop(),
     refresh: (slots) => Promise.all(slots.map((slot) => this.#refresh(slot))),
+    checkLosses: (slot) => this.#losses.check(this.#require(slot).checked),
     fetch: (request) => this.#fetch(request),
     deleteTopic: (name) => this.#options.destination.deleteTopic(name),
-    trim: (slot, before, isOwner) => this.#trim(this.#require(slot), before, isOwner),
+    trim: (slot, ...args) => this.#trim(this.#require(slot), ...args),
     sizeOf: (slot) => this.#options.destination.sizeOf(this.#require(slot).place),
     cleaned: (slot) => this.#options.destination.cleaned?.(this.#require(slot).place) ?? 0,
     purged: (slot) => this.#options.destination.purged?.(this.#require(slot).place) ?? 0,
     topics: (wanted) => this.#options.destination.topics(wanted),
-    openTopic: (...args) => this.#options.destination.openTopic(...args),
+    openTopic: (...args) => this.#losses.openTopic(...args),
     alterTopic: (...args) => this.#options.destination.alterTopic(...args),
     awaitGrowth: () => this.#growth.next(),
     resumeProducer: (...args) => this.#options.destination.resumeProducer(...args),
@@ -164,7 +171,7 @@ export class ForwardingLoop {
     },
     transact: (request) => {
       for (const batch of request.batches) this.#checkGrowth(batch)
-      return this.#options.destination.transact(request)
+      return this.#losses.transact(request)
     },
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
     scheduledRecords: (query) => this.#options.destination.scheduledRecords(query),
@@ -184,6 +191,8 @@ export class ForwardingLoop {
     for (const lane of openLanes(memory, writer)) finishMove(memory.words, lane)
     for (const place of resume.map(internStrings)) {
       this.#open(place)
+      // The lanes may hold commits.
+      this.#losses.noteConsumed(place)
       setBit(memory.words, writerAt(writer) + WRITER_ATTENTION_AT, place.slot)
     }
     for (const lane of openLanes(memory, writer)) {
@@ -208,7 +217,8 @@ export class ForwardingLoop {
       place,
       shared,
       topic,
-      isFollowed: false,
+      checked: this.#losses.opened(place),
+      followedAt: undefined,
       waiting: new Set(),
       credit: ANSWERS_MAX,
       askedFrom: Number.POSITIVE_INFINITY,
@@ -223,6 +233,7 @@ export class ForwardingLoop {
     if (partition !== undefined) this.#dropBatches(partition)
     if (partition?.place.partition === 0) {
       this.#growth.closed(partition.topic)
+      this.#losses.closed(partition.checked)
       this.#options.destination.forget?.(partition.place)
     }
     this.#partitions.delete(slot)
@@ -255,6 +266,8 @@ export class ForwardingLoop {
           this.#ends(partition, 0).catch(() => {})
       },
       onEnds: (ends) => this.#moveEnds(partition, ends),
+      losses: partition.place.topic === CURSOR_TOPIC ? () => logLosses(memory) : () => partition.shared.losses,
+      beforeSend: () => this.#losses.beforeChange(partition.checked),
       onIdle: () => this.#onIdle?.(),
     })
     this.#lanes.set(id, forwarded)
@@ -283,12 +296,19 @@ export class ForwardingLoop {
   }
 
   /** Fetches the partition's ends. Notifies the topic's readers if it has been deleted. */
-  async #ends({ place, topic }: OpenPartition, beyond?: number, wantsBatches = false): Promise<FollowReply> {
+  async #ends(partition: OpenPartition, beyond?: number, wantsBatches = false): Promise<FollowReply> {
+    const { place, topic, shared, checked } = partition
     const { destination } = this.#options
     try {
+      const { losses } = shared
       const ends = await (wantsBatches
         ? destination.follow!(place, beyond!, FOLLOW_BYTES)
         : destination.ends(place, beyond))
+      const isChecked = this.#losses.isChecked(checked)
+      if (!isChecked) await this.#losses.check(checked)
+      // The answer may be from before a loss.
+      if (!isChecked || shared.losses !== losses) return await this.#ends(partition)
+      if (ends.divergences !== undefined) this.#losses.observe(place, ends.divergences)
       this.#growth.observe(topic, ends.partitions)
       return ends
     } catch (error) {
@@ -302,11 +322,32 @@ export class ForwardingLoop {
     }
   }
 
-  async #trim(partition: OpenPartition, before: number | { timestampMs: number }, isOwner?: boolean): Promise<number> {
+  /** Called when a partition has lost records, after its end has been lowered. */
+  #lost(slot: number): void {
+    const partition = this.#partitions.get(slot)
+    if (partition === undefined) return
+    this.#dropBatches(partition)
+    wakeAll(partition.waiting)
+    // After a failure, the next read asks again.
+    this.#refresh(slot).catch(() => {})
+    this.#follow(slot)
+  }
+
+  async #trim(
+    partition: OpenPartition,
+    before: number | { timestampMs: number },
+    isOwner?: boolean,
+    losses = partition.shared.losses,
+  ): Promise<number> {
     const { destination } = this.#options
-    const { place, shared } = partition
+    const { place, shared, checked } = partition
     const offset = typeof before === 'number' ? before : await destination.offsetOfTime(place, before.timestampMs)
-    this.#moveEnds(partition, await destination.trim(place, offset, isOwner))
+    // After a loss, the offset would remove records that the caller has never seen.
+    const beforeSend = (): Promise<unknown> | undefined =>
+      shared.losses === losses ? this.#losses.beforeChange(checked) : Promise.reject(staleTrimError(place.topic))
+    if (shared.losses !== losses) throw staleTrimError(place.topic)
+    const ends = await destination.trim(place, offset, isOwner, beforeSend)
+    if (shared.losses === losses) this.#moveEnds(partition, ends)
     return shared.firstOffset
   }
 
@@ -335,6 +376,7 @@ export class ForwardingLoop {
   }
 
   async #heartbeat(member: DistantMember, client: number): Promise<Attendance | undefined> {
+    this.#losses.noteConsumed(member)
     const attendance = await this.#options.destination.attend(member, () => this.#blocked.blockageOf(client))
     if (attendance === undefined) return undefined
     for (const partition of this.#partitions.values())
@@ -352,16 +394,18 @@ export class ForwardingLoop {
   /** Tracks the remote partition's end for as long as a reader is waiting for it. */
   readonly #follow = (slot: number): void => {
     const partition = this.#partitions.get(slot)
-    if (partition === undefined || partition.isFollowed) return
-    partition.isFollowed = true
+    // A request from before a loss waits at an offset that may be far beyond the end, so it is replaced.
+    if (partition === undefined || partition.followedAt === partition.shared.losses) return
+    partition.followedAt = partition.shared.losses
     void this.#followOn(partition)
   }
 
   async #followOn(partition: OpenPartition): Promise<void> {
-    const { place, shared } = partition
+    const { place, shared, followedAt } = partition
     let hasFailed = false
     let from = shared.durableOffset
     while (
+      partition.followedAt === followedAt &&
       shared.hasWaiters &&
       !shared.isDeleted &&
       !this.#isClosed &&
@@ -390,7 +434,7 @@ export class ForwardingLoop {
         await new Promise<void>((resolve) => this.#options.machine.after(RETRY_MS, resolve))
       }
     }
-    partition.isFollowed = false
+    if (partition.followedAt === followedAt) partition.followedAt = undefined
   }
 
   /** Waits for a record at `from`, and caches the batches in the response. */

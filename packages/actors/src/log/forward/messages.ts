@@ -50,14 +50,16 @@ export interface ForwardingCalls
   attend(member: DistantMember, client: number): Promise<Attendance | undefined>
   /** Catches up with the records acknowledged before the call, and returns the ends of each partition. */
   refresh(slots: readonly number[]): PartitionEnds[]
+  /** Resolves once any loss in the partition's topic before the current owner of a shared log has been noted. */
+  checkLosses(slot: number): void
   clusterState(): SentClusterState | undefined
   /** Returns once a topic has gained partitions that are not open here yet. */
   awaitGrowth(): TopicGrowth[]
   /** Copies acknowledged batches, starting at an offset, into the log's arena. */
   fetch(request: FetchRequest): FillReply
   deleteTopic(name: string): void
-  /** Returns the partition's first offset. */
-  trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean): number
+  /** Returns the partition's first offset. See `TrimRequest` for `losses`. */
+  trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean, losses?: number): number
   sizeOf(slot: number): PartitionSize
   purged(slot: number): number
   cleaned(slot: number): number

@@ -107,6 +107,11 @@ export class AssignedPartition<Value> {
     return !this.#isAtEnd && this.#reader.hasMore
   }
 
+  /** See `PartitionReader.lostFrom`. The host then takes the partition away. */
+  get hasLost(): boolean {
+    return this.#reader.lostFrom !== undefined
+  }
+
   /** Moves past the current record. */
   advance(): void {
     this.#next = this.#record!.offset + 1

@@ -279,7 +279,7 @@ export class AssignedPartitions<Value> {
         await client.control.recheck(topic.config.name)
       // Check for a deleted topic or a closed log first, so that the missing files are not reported as corruption.
       this.#options.requireReadable()
-      if (!this.#skipTrimmed(partition)) throw error
+      if (!partition.hasLost && !this.#skipTrimmed(partition)) throw error
       return false
     }
   }
@@ -290,7 +290,7 @@ export class AssignedPartitions<Value> {
     const { place } = partition
     const from = partition.next
     const to = readFirstOffset(client.memory, place.slot)
-    if (from >= to) return false
+    if (from >= to || partition.hasLost) return false
     partition.seek(to)
     if (this.#offers === undefined) this.#progress.seek(place.partition, to)
     else this.#offers.deliveries.of(place.partition).passTo(to)

@@ -9,19 +9,24 @@ import {
 import { type AckState, offsetOf } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
+import { currentPartitions } from '../client/added-partitions.js'
 import type { CursorLogPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
+import { storedGeneration } from '../shared/losses.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
 /**
  * Appends one thread's commits to the cursor log through an ordinary lane. Concurrent commits therefore share one write and one sync,
  * bypass the host's thread, and survive a crash of the segment writer.
+ *
+ * When a remote log has lost records, the forwarding thread refuses the batches of every producer of commits that was created before. A
+ * commit is then repeated with a new producer, and without the cursors that the loss concerns.
  */
 export class CursorWriter {
   readonly #client: LogClient
-  readonly #place: CursorLogPlace['place']
-  readonly #producer: OwnProducer<Uint8Array>
+  #place: CursorLogPlace['place']
+  #producer: OwnProducer<Uint8Array>
   #compactAt: number
   #writtenBytes = 0
 
@@ -44,13 +49,14 @@ export class CursorWriter {
   /** Resolves when the cursors are durable. They may be split into several batches. */
   async write(cursors: readonly Omit<CursorEntry, 'version'>[]): Promise<void> {
     const encoded = cursors.map((cursor) => encodeCursor(cursor))
-    for (const values of cursorBatches(encoded)) await this.writeBatch(values)
+    const producer = this.#producer
+    for (const values of cursorBatches(encoded)) await this.writeBatch(values, producer)
   }
 
   /** Appends encoded cursors as one batch. Resolves to the offset of the first, if it is known. */
-  async writeBatch(values: Uint8Array[]): Promise<number | undefined> {
+  async writeBatch(values: Uint8Array[], producer = this.#producer): Promise<number | undefined> {
     for (const { length } of values) this.#writtenBytes += length
-    const receipt = await this.#append(values)
+    const receipt = await this.#append(values, producer)
     this.#written(receipt)
     const last = offsetOf(receipt)
     return last === undefined ? undefined : last + 1 - values.length
@@ -60,15 +66,43 @@ export class CursorWriter {
    * Returns a writer for one topic's cursors. It waits for the bucket only if that topic has `'store'` durability, so commits for other
    * topics are not delayed.
    */
-  forTopic({ partitions }: TopicPlace): Pick<CursorWriter, 'write'> {
-    const { memory, control } = this.#client
-    if (!memory.hasStore) return this
-    const shared = new SharedPartition(memory, partitions[0].slot)
+  forTopic(topic: TopicPlace): Pick<CursorWriter, 'write'> {
+    const { memory, control, isForwarded } = this.#client
+    const writer: Pick<CursorWriter, 'write'> = isForwarded
+      ? { write: (cursors) => this.#writeCurrent(topic, cursors) }
+      : this
+    if (!memory.hasStore) return writer
+    const shared = new SharedPartition(memory, topic.partitions[0].slot)
     return {
       write: async (cursors) => {
-        await this.write(cursors)
+        await writer.write(cursors)
         if (shared.awaitsStore) await control.stored!(true, CURSOR_TOPIC)
       },
+    }
+  }
+
+  /** Leaves out the cursors of grants from before a loss. Like those of any former member, they have no effect. */
+  async #writeCurrent(topic: TopicPlace, cursors: readonly Omit<CursorEntry, 'version'>[]): Promise<void> {
+    const { memory, control } = this.#client
+    for (;;) {
+      const producer = this.#producer
+      const partitions = currentPartitions(memory, topic)
+      const current = cursors.flatMap((cursor) => {
+        const { losses } = new SharedPartition(memory, partitions[cursor.partition].slot)
+        const generation = storedGeneration(cursor.generation, losses)
+        return generation === undefined ? [] : [{ ...cursor, generation }]
+      })
+      try {
+        return await this.write(current)
+      } catch (error) {
+        const isRefused = ['LOG_DIVERGED', 'UNKNOWN_TOPIC'].includes(systemErrorCode(error))
+        if (!isRefused && producer === this.#producer) throw error
+      }
+      const { place } = await control.cursorLog()
+      if (producer !== this.#producer) continue
+      producer.close().catch(() => {})
+      this.#place = place
+      this.#producer = this.#newProducer()
     }
   }
 

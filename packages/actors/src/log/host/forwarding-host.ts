@@ -42,9 +42,10 @@ import { encodeRefusal } from '../lanes/outcome.js'
 import { trimTopic } from '../maintenance/trimmable.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
-import type { PartitionEnds } from '../shared/destination.js'
+import type { OpenedTopic, PartitionEnds } from '../shared/destination.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, LogEvent } from '../shared/events.js'
+import { lossEpochOf, partitionLosses } from '../shared/losses.js'
 import type { Machine } from '../shared/machine.js'
 import { type PendingQuery, SCHEDULE_REMEDY, type ScheduleReply, type ScheduleRequest } from '../shared/schedule.js'
 import type { PartitionFiles } from '../shared/segment-readers.js'
@@ -173,7 +174,7 @@ export class ForwardingHost implements LogHost {
       const opened = await this.#calls.openTopic(name, {}, false).catch((error) => {
         if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
       })
-      if (opened?.config.createdMs === place.config.createdMs)
+      if (opened !== undefined && (await this.#isStillOpen(place, opened)))
         await this.#reconfigure(place, opened.config, opened.ends)
       else await this.#drop(name)
     }
@@ -181,12 +182,22 @@ export class ForwardingHost implements LogHost {
     await Promise.allSettled([...names].map((name) => this.#change(name, () => catchUp(name))))
   }
 
+  /** Whether `place` is the topic that has just been opened. A shared log is also checked for losses, which may include partitions. */
+  async #isStillOpen({ config, partitions: [{ slot }] }: TopicPlace, opened: OpenedTopic): Promise<boolean> {
+    if (opened.config.createdMs !== config.createdMs) return false
+    if (this.memory.words[HEADER_FORWARDED_AT] !== FORWARDED_TO_CLUSTER) await this.#calls.checkLosses(slot)
+    return !new SharedPartition(this.memory, slot).isDeleted
+  }
+
   #openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
     const open = async (): Promise<TopicPlace> => {
-      const { config, ends } = await this.#calls.openTopic(name, request, create)
+      const opened = await this.#calls.openTopic(name, request, create)
+      const { config, ends } = opened
       const known = this.#topics.get(name)
-      if (known?.config.createdMs === config.createdMs) return this.#reconfigure(known, config, ends)
+      if (known !== undefined && (await this.#isStillOpen(known, opened))) return this.#reconfigure(known, config, ends)
       await this.#drop(name)
+      // The ends lack the divergences while the topic is open.
+      if (known?.config.createdMs === config.createdMs) return open()
       this.#untilSweep -= ends.length
       if (this.#untilSweep <= 0) void this.#sweep()
       this.#slots.requireRoom(name, ends.length)
@@ -247,11 +258,12 @@ export class ForwardingHost implements LogHost {
   }
 
   async #open(config: TopicConfig, partition: number, ends: PartitionEnds): Promise<PartitionPlace> {
-    const { first, next, baseOffset = 0, position = 0 } = ends
+    const { first, next, baseOffset = 0, position = 0, divergences } = ends
     const slot = this.#slots.take(config.name)
     const shared = new SharedPartition(this.memory, slot)
     shared.setFirstOffset(first)
     shared.moveDurable({ baseOffset, position, offset: next })
+    if (divergences !== undefined) shared.lossEpoch = lossEpochOf(divergences)
     const { name: topic, createdMs, durability } = config
     const isFixed = topic === CURSOR_TOPIC || Boolean(config.owner)
     await this.#writer.open({ slot, topic, createdMs, partition, durability, isFixed })
@@ -270,6 +282,17 @@ export class ForwardingHost implements LogHost {
   }
 
   async openProducer(request: OpenProducerRequest): Promise<OpenedProducer> {
+    const place = this.#require(request)
+    for (;;) {
+      const before = partitionLosses(this.memory, place.partitions)
+      const opened = await this.#openProducer(request)
+      const losses = partitionLosses(this.memory, place.partitions)
+      // Otherwise the sequences may be from before the loss.
+      if (losses.every((count, at) => count === (before[at] ?? 0))) return { ...opened, losses }
+    }
+  }
+
+  async #openProducer(request: OpenProducerRequest): Promise<OpenedProducer> {
     const { name, partition, resumed } = request
     const place = this.#require(request)
     const { partitions } = place
@@ -293,7 +316,7 @@ export class ForwardingHost implements LogHost {
     }
     await this.refresh(topic)
     // The producer may have been resumed in partitions that this process did not know about.
-    return place.partitions.length > partitions.length ? this.openProducer(request) : opened
+    return place.partitions.length > partitions.length ? this.#openProducer(request) : opened
   }
 
   async refresh(topic: string, partition?: number): Promise<void> {
@@ -449,7 +472,11 @@ export class ForwardingHost implements LogHost {
     return this.#change(request.topic, async () => {
       const topic = this.#require(request)
       await this.refresh(request.topic)
-      return trimTopic(this.memory, topic, request, (slot, before) => this.#calls.trim(slot, before, request.isOwner))
+      const counts = partitionLosses(this.memory, topic.partitions)
+      const losses = new Map(topic.partitions.map(({ slot }, at) => [slot, request.losses ?? counts[at]]))
+      return trimTopic(this.memory, topic, request, (slot, before) =>
+        this.#calls.trim(slot, before, request.isOwner, losses.get(slot)),
+      )
     })
   }
 

@@ -39,6 +39,8 @@ export type RefusalKind =
   | 'store-fenced'
   /** The partition does not know this Kafka producer, and the batch is not the producer's first. */
   | 'unknown-producer'
+  /** A remote partition has lost records that the producer had relied on. An earlier attempt may have stored the batch. */
+  | 'diverged'
 
 const KINDS: readonly RefusalKind[] = [
   'write',
@@ -57,6 +59,7 @@ const KINDS: readonly RefusalKind[] = [
   'unstored',
   'store-fenced',
   'unknown-producer',
+  'diverged',
 ]
 const KIND_BITS = 8
 const ATTEMPTS = { write: 'a write', sync: 'a sync', open: 'the start of a new segment' }
@@ -114,7 +117,10 @@ const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BIT
 
 /** Whether the batch may have been stored. In that case only the log knows the next sequence. */
 export const mayBeStored = (outcome: number): boolean =>
-  kindOf(outcome) === 'unanswered' || kindOf(outcome) === 'denied-in-doubt' || isUnstored(outcome)
+  kindOf(outcome) === 'unanswered' ||
+  kindOf(outcome) === 'denied-in-doubt' ||
+  kindOf(outcome) === 'diverged' ||
+  isUnstored(outcome)
 export const isUnstored = (outcome: number): boolean => outcome < 0 && kindOf(outcome) === 'unstored'
 export const isTimeout = (outcome: number): boolean =>
   kindOf(outcome) === 'untaken' || kindOf(outcome) === 'unanswered' || isUnstored(outcome)
@@ -151,6 +157,12 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
     return timeoutError(where, errno, true, remedy)
   }
   if (kind === 'store-fenced') return storeFencedError()
+  if (kind === 'diverged') {
+    return new WalrusError(
+      'LOG_DIVERGED',
+      `${where} may have lost records since this producer was opened, so its sequences no longer apply; reopen its producerId, and continue after lastSequences`,
+    )
+  }
   if (kind === 'unstored') {
     return new WalrusError(
       'UNKNOWN_OUTCOME',

@@ -35,6 +35,8 @@ export interface FillRequest {
   isCold?: boolean
   /** The partition's slot, which distinguishes it from a partition of a recreated topic with the same name. */
   slot: number
+  /** The partition's count of losses. A file that was opened before a loss may have been replaced. */
+  losses?: number | undefined
   directory: string
   /** Report damage as gaps. */
   skip: boolean
@@ -164,7 +166,7 @@ export function locate(
 
 type ReaderKey = Omit<FillRequest, 'from' | 'memory'>
 
-const keyOf = ({ slot, directory }: ReaderKey): string => `${slot} ${directory}`
+const keyOf = ({ slot, losses = 0, directory }: ReaderKey): string => `${slot} ${losses} ${directory}`
 
 function closeIdleReaders(): void {
   const idleSinceMs = performance.now() - READER_IDLE_MS

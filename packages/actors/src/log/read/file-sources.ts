@@ -103,7 +103,7 @@ export class PoolSource implements WindowSource {
   #hasStoreFailed = false
   readonly #client: LogClient
   readonly #shared: SharedPartition
-  readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'directory' | 'skip' | 'createdMs'>
+  readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'losses' | 'directory' | 'skip' | 'createdMs'>
   readonly #ahead: ReadAhead
   /** For reads that bypass the read-ahead ring: the first window, and the read after a read-ahead session ends. */
   #window: ReadWindow | undefined
@@ -115,7 +115,7 @@ export class PoolSource implements WindowSource {
     this.#client = client
     this.#shared = new SharedPartition(client.memory, place.slot)
     const { slot, directory, skip, createdMs } = place
-    this.#request = { slot, directory, skip, createdMs, fileSystem }
+    this.#request = { slot, losses: this.#shared.losses, directory, skip, createdMs, fileSystem }
     this.#ahead = new ReadAhead(client.windows, (ring, from, highWatermark) =>
       client.control.ahead({
         ...this.#request,

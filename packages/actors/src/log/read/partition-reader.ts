@@ -40,6 +40,8 @@ export class PartitionReader<Value> {
   readonly #codec: ValueCodec
   readonly #source: WindowSource
   readonly #offsetEnd: number
+  /** The partition's count of losses, to which the reader's position applies. */
+  readonly #losses: number
   #from: FillRequest['from']
   #window: Window | undefined
   #gap: Gap | undefined
@@ -60,9 +62,10 @@ export class PartitionReader<Value> {
     place: PartitionPlace,
     codec: ValueCodec,
     start: ReadStart,
-    options: SourceOptions & { fs: FileSystem | undefined; offsetEnd: number },
+    options: SourceOptions & { fs: FileSystem | undefined; offsetEnd: number; losses?: number | undefined },
   ) {
     this.#shared = new SharedPartition(client.memory, place.slot)
+    this.#losses = options.losses ?? this.#shared.losses
     this.#windows = client.windows
     this.place = place
     this.#codec = codec
@@ -78,6 +81,17 @@ export class PartitionReader<Value> {
   /** The partition's high watermark, capped at this reader's end offset. */
   get highWatermark(): number {
     return Math.min(this.#shared.durableOffset, this.#offsetEnd)
+  }
+
+  /** Set once the partition has lost records from this offset on. The reader then reads no more, and must be replaced. */
+  get lostFrom(): number | undefined {
+    return this.#shared.losses === this.#losses ? undefined : this.#shared.lostFrom(this.#losses)
+  }
+
+  /** Where a reader that replaces this one starts, once `take` has returned everything. */
+  get rest(): ReadStart {
+    const offset = Math.max(this.offsetNext, this.#offsetFrom)
+    return this.#timestampFrom === Number.NEGATIVE_INFINITY ? { offset } : { offset, timestampMs: this.#timestampFrom }
   }
 
   /** Returns the next batch or gap, if it is already in memory. */
@@ -150,13 +164,13 @@ export class PartitionReader<Value> {
     const from = this.#from
     if (this.#gap !== undefined || (this.#window !== undefined && this.#at < this.#window.bytes)) return true
     const offset = 'offset' in from ? from.offset : 0
-    return offset < this.highWatermark
+    return offset < this.highWatermark && this.lostFrom === undefined
   }
 
   /** Reads the next batches into memory. This may overwrite the batches that `take` returned earlier. */
   fill(): void | Promise<void> {
     const highWatermark = this.highWatermark
-    if (highWatermark === 0) return undefined
+    if (highWatermark === 0 || this.lostFrom !== undefined) return undefined
     this.#requireRetained()
     const window = this.#source.fill(this.#from, highWatermark)
     if (isPromise(window)) return window.then((filled) => this.#enter(filled))
@@ -224,7 +238,9 @@ export class PartitionReader<Value> {
   }
 
   #enter(window: Window): void {
-    this.#window = window
+    // The window may have been filled up to a watermark that no longer applies.
+    this.#window = this.lostFrom === undefined ? window : undefined
+    if (this.#window === undefined) return
     this.#at = 0
     this.#isCopying = this.#bytesRead < this.#windows.copiedBytes
     this.#copyEnd = 0

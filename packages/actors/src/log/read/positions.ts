@@ -204,8 +204,11 @@ async function* readChecked<Value>(
         yield positioned(batch)
       }
     } catch (error) {
-      // A rescue may have shortened the partition after its history was read.
-      if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE' || (await isUnchanged())) throw error
+      // The partition may have been shortened after its history was read.
+      const code = systemErrorCode(error)
+      const mayBeShortened =
+        code === 'OFFSET_OUT_OF_RANGE' || (code === 'LOG_DIVERGED' && (error as WalrusError).resumeAt === undefined)
+      if (!mayBeShortened || (await isUnchanged())) throw error
       isCurrent = false
     }
   }

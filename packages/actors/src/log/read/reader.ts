@@ -7,6 +7,7 @@ import type { LogClient } from '../client/log-client.js'
 import { isOutage, retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
+import { partitionLosses, replacedRecordsError } from '../shared/losses.js'
 import type { ConsumeTo, FilledReadOptions } from '../shared/options.js'
 import { readDenial } from '../shared/shared-denials.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
@@ -122,10 +123,11 @@ export async function offsetOfTime(
       const batch = reader.take()
       if (batch !== undefined && batch.gap === undefined) return batch.baseOffset
     }
-    return offsetEnd
+    if (reader.lostFrom === undefined) return offsetEnd
   } finally {
     reader.close(true)
   }
+  return offsetOfTime(client, topic, { partition, timestampMs, fileSystem })
 }
 
 /** Resolves a time to an offset. An offset is returned unchanged. */
@@ -209,20 +211,34 @@ async function* readPlaces<Value>(
   const readsAll = options.partition === undefined
   const places = readsAll && ends === undefined ? currentPartitions(client.memory, topic) : known
   const nexts = ends ?? places.map((place, index) => clusterEnds?.[index] ?? highWatermark(client, place))
+  const losses = partitionLosses(client.memory, places)
   // Reads with `positions`, journals and entities detect lost records themselves, and need no rescue watch.
   const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
   const rescues = isWatched ? new RescueWatch(client, topic) : undefined
   if (rescues !== undefined) await ask(() => rescues.start())
-  const readerOf = (place: PartitionPlace, start: ReadStart, offsetEnd: number): PartitionReader<Value> => {
+  const readerOf = (
+    place: PartitionPlace,
+    start: ReadStart,
+    offsetEnd: number,
+    losses?: number,
+  ): PartitionReader<Value> => {
     const codec = codecOf(topic.config)
     const { fileSystem } = access
-    return new PartitionReader<Value>(client, place, codec, start, { fs, fileSystem, offsetEnd, signal })
+    return new PartitionReader<Value>(client, place, codec, start, { fs, fileSystem, offsetEnd, signal, losses })
   }
   const readers = places.map((place, index) => {
     const own = starts?.get(place.partition)
     const start = startOf(client, name, place, own ?? options.from, nexts[index], own === undefined ? nexts : [])
-    return readerOf(place, start, follow ? Infinity : nexts[index])
+    return readerOf(place, start, follow ? Infinity : nexts[index], losses[index])
   })
+  /** Replaces a reader whose partition has lost records. Throws if the read includes any of them. */
+  const replace = (reader: PartitionReader<Value>, lostFrom: number): void => {
+    const [{ place, rest }, index] = [reader, readers.indexOf(reader)]
+    const end = follow ? rest.offset : nexts[index]
+    if (end > lostFrom) throw replacedRecordsError(name, place.partition, lostFrom, end)
+    reader.close(true)
+    readers[index] = readerOf(place, rest, follow ? Infinity : end)
+  }
   requireReadable()
   /** The reader whose batch the caller holds. The batch stays valid until the next pull, or forever if the caller exits the loop. */
   let current: PartitionReader<Value> | undefined
@@ -245,7 +261,12 @@ async function* readPlaces<Value>(
       }
       let hasProgressed = false
       for (const reader of readers) {
-        if (!reader.hasMore) continue
+        if (!reader.hasMore) {
+          const { lostFrom } = reader
+          if (lostFrom !== undefined) replace(reader, lostFrom)
+          hasProgressed ||= lostFrom !== undefined
+          continue
+        }
         let batch = reader.take()
         if (batch === undefined) {
           const { offsetNext, leaseEpoch } = reader
@@ -257,11 +278,11 @@ async function* readPlaces<Value>(
             const isUnreachable = isOutage(client, error)
             if (client.hasOtherWriters && !isUnreachable) {
               await ask(() => control.recheck(name))
-              reader.requireNotTruncated()
+              if (reader.lostFrom === undefined) reader.requireNotTruncated()
             }
             // Files that vanished because the topic was deleted or the log was closed are not corruption.
             requireReadable()
-            if (isUnreachable ? !follow : !reader.skipTrimmed()) throw error
+            if (isUnreachable ? !follow : reader.lostFrom === undefined && !reader.skipTrimmed()) throw error
           }
           // The window may contain only records before the start position, so keep reading.
           hasProgressed = true

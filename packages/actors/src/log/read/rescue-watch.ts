@@ -1,10 +1,11 @@
-import { type History, isDivergence, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { type History, isDivergence, systemErrorCode } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
+import { replacedRecordsError } from '../shared/losses.js'
 
 /**
- * Stops a reader that follows a cluster's topic if a rescue has discarded records before its offset. Otherwise the reader would skip the
- * records that replace them. A single-host log needs no watch, because none of its readers outlives such a loss.
+ * Stops a reader that follows a remote topic if records before its offset were lost. Otherwise the reader would skip the records that
+ * replace them. This watch covers the batches that are read before the forwarding thread has noted the loss, and nodes that report none.
  */
 export class RescueWatch {
   readonly #client: LogClient
@@ -27,12 +28,7 @@ export class RescueWatch {
       ?.filter(isDivergence)
       .find((epoch) => epoch.leaderEpoch > Math.max(known, leaseEpochLast) && epoch.offset < offset)
     if (lost === undefined) return
-    const topic = this.#topic.config.name
-    throw new WalrusError(
-      'LOG_DIVERGED',
-      `a rescue has replaced the records from offset ${lost.offset} on in partition ${partition} of ${topic}, and this reader is at ${offset}; read again from ${lost.offset}`,
-      { topic, partition, offset: lost.offset },
-    )
+    throw replacedRecordsError(this.#topic.config.name, partition, lost.offset, offset)
   }
 
   /** Fetches the partitions' histories. Returns an empty list if the node runs an earlier release, which keeps none. */

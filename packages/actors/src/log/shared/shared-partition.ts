@@ -14,6 +14,9 @@ import {
   PARTITION_LIFE_AT,
   PARTITION_LOCAL_AT,
   PARTITION_LOCAL_SELECT_AT,
+  PARTITION_LOSS_EPOCH_AT,
+  PARTITION_LOSSES_AT,
+  PARTITION_LOST_FROM_AT,
   PARTITION_NEXT_SLOT_AT,
   PARTITION_NEXT_WRITER_AT,
   PARTITION_PUBLISH_WANTED_AT,
@@ -262,6 +265,37 @@ export class SharedPartition {
     Atomics.store(this.#memory.words, this.#at + PARTITION_DENIAL_AT, denial)
     Atomics.add(this.#memory.words, this.#at + PARTITION_DENIALS_AT, 1)
     this.signal()
+  }
+
+  /** How often the remote partition has lost records since this process opened it. See `losses.ts`. */
+  get losses(): number {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_LOSSES_AT)
+  }
+
+  /** The offset from which records may have been replaced since `losses` had an earlier value. Only the last loss's offset is kept. */
+  lostFrom(losses: number): number {
+    const offset = Number(Atomics.load(this.#memory.wide, (this.#at + PARTITION_LOST_FROM_AT) >>> 1))
+    return this.losses === losses + 1 ? offset : Math.min(offset, this.firstOffset)
+  }
+
+  /** Lowers the ends before it counts the loss, so that a reader with the new count never sees the old ends. */
+  noteLoss(offset: number): void {
+    // Trims may have been lost too.
+    this.setFirstOffset(0)
+    this.moveDurable({ baseOffset: 0, position: 0, offset: Math.min(offset, this.durableOffset) })
+    Atomics.store(this.#memory.wide, (this.#at + PARTITION_LOST_FROM_AT) >>> 1, BigInt(offset))
+    Atomics.add(this.#memory.words, this.#at + PARTITION_LOSSES_AT, 1)
+    this.signal()
+  }
+
+  /** See `lossEpochOf`. Undefined until the partition's divergences have been reported. */
+  get lossEpoch(): number | undefined {
+    const word = Atomics.load(this.#memory.words, this.#at + PARTITION_LOSS_EPOCH_AT)
+    return word === 0 ? undefined : word - 1
+  }
+
+  set lossEpoch(epoch: number) {
+    Atomics.store(this.#memory.words, this.#at + PARTITION_LOSS_EPOCH_AT, epoch + 1)
   }
 
   /** Whether `next` may have been set. The read is not atomic, because producers check this for each record. */

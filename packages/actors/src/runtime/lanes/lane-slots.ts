@@ -8,6 +8,7 @@ import {
   LANE_CLIENT_AT,
   LANE_FREE,
   LANE_LIFE_AT,
+  LANE_LOSSES_AT,
   LANE_OPEN,
   LANE_PARTITION_AT,
   LANE_PRODUCER_ID_AT,
@@ -78,6 +79,7 @@ export function claimLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax =
   words[at + LANE_RING_BYTES_AT] = ringBytes
   words[at + LANE_ACKS_AT] = ringAt + ringBytes
   words[at + LANE_ACKS_COUNT_AT] = acksCount
+  words[at + LANE_LOSSES_AT] = 0
   memory.doubles[(at + LANE_PRODUCER_ID_AT) >>> 1] = owner.producerId
   Atomics.store(words, at + LANE_STATE_AT, LANE_OPEN)
   notifyChanged(words, lane, owner.writer)

@@ -1,12 +1,13 @@
 // Answers the calls of `Cluster.connect` clients that open topics and producers, append and read.
 
-import type { ActorRef } from '@walrus-log/actors'
+import type { ActorRef, PartitionEnds } from '@walrus-log/actors'
 import {
   CURSOR_TOPIC,
   checkName,
   dependsOnOwner,
   freeBytes,
   isDeepEqual,
+  isDivergence,
   knownSettings,
   NAMED_PRODUCER_ID_MIN,
   ProducerTable,
@@ -20,7 +21,6 @@ import { featureRefusal } from '../../metadata/features.js'
 import type { ClientBatch, FollowResult, KnownNode, OpenedProducer, TopicLeaders } from '../../net/calls/node-calls.js'
 import { majorityOf } from '../../replication/lease.js'
 import type { LeaderEnds, ReplicaProtocol } from '../../replication/replica-calls.js'
-import type { LogEnds } from '../../replication/waiting-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { requireEffectRight } from '../../security/rights.js'
 import { AckLatency } from '../ack-latency.js'
@@ -216,7 +216,7 @@ export class ProduceApi implements Part {
     return { epoch, lastSequence }
   }
 
-  async #ends(partition: string, beyond: number | null): Promise<LogEnds & { partitions?: number }> {
+  async #ends(partition: string, beyond: number | null): Promise<PartitionEnds> {
     const { topics, catalog, majority, node, tier } = this.#options
     const known = catalog.chains.get(partition)?.at(-1)?.number ?? 0
     const ends = await (await this.#replicaOf(partition)).ask.with({ timeoutMs: WAIT_MS }).ends(beyond)
@@ -227,8 +227,10 @@ export class ProduceApi implements Part {
     const leases = chain?.slice(chain.findLastIndex(({ number }) => number < known) + 1)
     if (ends === undefined || !leases?.every(({ holder: leader }) => leader === node))
       throw refusal(partition, 'not-holder')
-    const range = tier === undefined ? ends : { first: tier.first(partition, ends.next), next: ends.next }
-    // Include the partition count, so that running clients learn of added partitions.
+    const { first, next } = ends
+    // Include the divergences and the partition count, so that running clients learn of a rescue and of added partitions.
+    const divergences = catalog.historyOf(partition).filter(isDivergence)
+    const range = { first: tier === undefined ? first : tier.first(partition, next), next, divergences }
     const entry = catalog.topics.get(partitionOf(partition).topic)
     return entry?.settings?.initialPartitions === undefined ? range : { ...range, partitions: entry.partitions }
   }
