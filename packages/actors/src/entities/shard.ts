@@ -29,7 +29,7 @@ import { LocalAnswers } from './routing/local-answers.js'
 import { LocalInbox, type LocalRecord, partitionId } from './routing/local-inbox.js'
 import { EntityMessage, type InboxHeaders, type InboxValue, messagesOf } from './routing/messages.js'
 import { DELETE_METHOD } from './storage/deleted.js'
-import type { StoredRecord } from './storage/entity-log.js'
+import type { LogPartition, StoredRecord } from './storage/entity-log.js'
 import { PartitionStore } from './storage/partition-store.js'
 import { RUN_METHOD } from './storage/reminder-set.js'
 
@@ -136,6 +136,8 @@ class Shard implements MessageRouter, ShardContext, Drainable {
   async #open(): Promise<void> {
     const { log } = this.kind
     const { partition, onOpen } = this.#args
+    for (const topic of Object.values(log.partitions[partition]) as LogPartition[])
+      topic.whenLost?.(this.#closed.signal, (error) => this.fail(error))
     await this.store.open(this.guard)
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return

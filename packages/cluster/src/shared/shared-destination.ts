@@ -1,4 +1,5 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
+import type { BeforeSend } from '@walrus-log/actors/internal/log/shared/destination.js'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   afterDoubt,
@@ -12,6 +13,7 @@ import {
 import { Heartbeats } from '../client/heartbeats.js'
 import { mayChangeTopic } from '../client/topic-changes.js'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
+import { LOST, type OwnerLink } from './election.js'
 import { NO_TIMEOUT, type OwnerCallOptions, OwnerClient } from './owner-client.js'
 import { OwnerUpdates } from './owner-updates.js'
 import type { SharedMachine } from './shared-machine.js'
@@ -56,6 +58,13 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     })
   }
 
+  /** Makes `send` an attempt that first waits for `beforeSend`. */
+  function checked<Result>(beforeSend: BeforeSend | undefined, send: (link: OwnerLink) => Promise<Result>) {
+    const attempt = (link: OwnerLink): Promise<Result> =>
+      beforeSend?.()?.then(() => (client.election.link === link ? attempt(link) : Promise.reject(LOST))) ?? send(link)
+    return attempt
+  }
+
   async function append(partition: DistantPartition, produced: ProducedBatch): Promise<number> {
     const { batch, isFirst, isResent = false, onEnds, onProgress } = produced
     const { link } = client
@@ -63,6 +72,8 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     const wait = { age: 0, onProgress }
     client.watch(wait)
     try {
+      const checking = produced.beforeSend?.()
+      if (checking !== undefined) throw await checking.then(() => NOT_CONNECTED)
       // The lane's memory is reused after a timeout, even if the socket has not sent the batch yet.
       const bytes = link.isOwn ? batch : copyOf(batch)
       const asked = link.calls.ask(undefined, 'append', keyOf(partition), isFirst, isResent, bytes)
@@ -80,6 +91,7 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     shared: updates,
     missing: () => [],
     ownerPid: () => client.election.ownerPid(),
+    connection: () => client.election.link,
     whenConnected: (action) => client.link === undefined && client.whenChanged(action),
     append,
     read: byFiles,
@@ -104,8 +116,11 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
         }),
       )
     },
-    trim: (partition, before, isOwner = false) =>
-      client.ask(changing(`a trim of ${partition.topic}`), 'trim', keyOf(partition), before, isOwner),
+    trim: (partition, before, isOwner = false, beforeSend = undefined) =>
+      client.repeat(
+        changing(`a trim of ${partition.topic}`),
+        checked(beforeSend, ({ calls }) => calls.ask(undefined, 'trim', keyOf(partition), before, isOwner)),
+      ),
     offsetOfTime: (partition, timestampMs) =>
       client.ask(about(partition.topic), 'offsetOfTime', keyOf(partition), timestampMs),
     histories: ({ name: topic, createdMs }) => client.ask(about(topic), 'histories', { topic, createdMs }),
@@ -147,11 +162,12 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     },
     scheduledCount: (topic, createdMs) => client.ask(about(topic), 'scheduledCount', { topic, createdMs }),
     scheduledRecords: (query) => client.ask(about(query.topic), 'scheduledRecords', query),
-    transact(request) {
+    transact(request, beforeSend) {
       const remedy = 'check whether its records were appended before you repeat it'
       // A restarted forwarding thread repeats the request too.
       const repeatMsMax = TRANSACTION_REPEAT_MS_MAX - Math.max(machine.dateMs() - request.dateMs, 0)
-      return client.ask({ what: 'the transaction', remedy, repeatMsMax }, 'transact', request)
+      const attempt = checked(beforeSend, ({ calls }) => calls.ask(undefined, 'transact', request))
+      return client.repeat({ what: 'the transaction', remedy, repeatMsMax }, attempt)
     },
     shortenCursors: (isLong = false) => client.ask(repeatable('compacting the cursor log'), 'shortenCursors', isLong),
     finish: () => client.close(),

@@ -2,6 +2,7 @@ import type {
   AskedQuestion,
   Blockage,
   CursorKey,
+  Divergence,
   GroupAnswer,
   GroupChange,
   GroupCursors,
@@ -52,7 +53,17 @@ export interface PartitionEnds {
   baseOffset?: number
   /** Only in a shared log: the byte position of `next` in that segment. */
   position?: number
+  /** The epochs of the partition that follow a loss. Omitted by older nodes, and by a shared log's owner. */
+  divergences?: readonly Divergence[] | undefined
 }
+
+/**
+ * A shared log calls this before each attempt to send a change. If it returns a promise, nothing is sent: the attempt fails with that
+ * promise, or is repeated once it has resolved.
+ *
+ * @internal
+ */
+export type BeforeSend = () => Promise<unknown> | undefined
 
 /** The response to a wait for new records. */
 export interface FollowReply extends PartitionEnds {
@@ -102,6 +113,8 @@ export interface ProducedBatch {
   onEnds?: ((ends: PartitionEnds) => void) | undefined
   /** Called while a slow batch is still making progress, so that it does not time out. */
   onProgress?: (() => void) | undefined
+  /** See `BeforeSend`. */
+  beforeSend?: BeforeSend | undefined
 }
 
 /**
@@ -167,6 +180,8 @@ export interface Destination {
   readonly shared?: SharedCalls
   /** @internal Only for a shared log: its owner's process id, or 0 if it has none. */
   ownerPid?(): number
+  /** @internal Only for a shared log: identifies the connection to its owner, if there is one. */
+  connection?(): object | undefined
   /** @internal If the destination is not connected, calls `action` once when it is. */
   whenConnected?(action: () => void): void
   /** @internal Called when no batch is left, before `close`. The log's `close` rejects if this does. */
@@ -182,7 +197,7 @@ export interface Destination {
   /** Drops what is cached about the topic of this partition, which has been deleted. */
   forget?(partition: DistantPartition): void
   /** Removes the acknowledged records before an offset. Resolves when the trim is durable. */
-  trim(partition: DistantPartition, before: number, isOwner?: boolean): Promise<PartitionEnds>
+  trim(partition: DistantPartition, before: number, isOwner?: boolean, beforeSend?: BeforeSend): Promise<PartitionEnds>
   /** The offset of the first acknowledged record at or after a time, or the end offset if there is none. */
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number>
   /** The history of each of the topic's partitions, as of the call. */
@@ -237,7 +252,7 @@ export interface Destination {
   /** Lists the pending scheduled records of a topic. */
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
   /** Commits a transaction. */
-  transact(request: TransactionRequest): Promise<TransactionReply>
+  transact(request: TransactionRequest, beforeSend?: BeforeSend): Promise<TransactionReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */
   shortenCursors(isLong?: boolean): Promise<number>
   /** Returns the module that backs up this log in another thread, and the data to call it with. */

@@ -47,6 +47,8 @@ export const HEADER_SCRATCH_AT = 10
 export const HEADER_SHARED_TIMEOUT_MS_AT = 11
 /** 1: the opener's `close` has begun, although the log may still accept work. Written by the opener. */
 export const HEADER_SHUTDOWN_AT = 12
+/** Incremented by the forwarding thread after `PARTITION_LOSSES` of any partitions. The thread then rings every client's doorbell. */
+export const HEADER_LOSSES_AT = 16
 /** Number of the host's own client slot. */
 export const HOST_CLIENT = 0
 
@@ -206,6 +208,11 @@ export const PARTITION_DENIALS_AT = 3 * LINE_WORDS + 7
 export const PARTITION_DENIAL_AT = 3 * LINE_WORDS + 8
 /** How often these words have been reused: the slot number divided by `PARTITIONS_OPEN_MAX` (`partition-slots.ts`). Written by the host. */
 export const PARTITION_LIFE_AT = 3 * LINE_WORDS + 9
+/** How often a remote partition has lost records while it was open, and from which offset on the last time (64 bits). Written by the forwarding thread. */
+export const PARTITION_LOSSES_AT = 3 * LINE_WORDS + 10
+export const PARTITION_LOST_FROM_AT = 3 * LINE_WORDS + 12
+/** The leader epoch of its last known loss, plus one; 0 if unknown. Written by the host when it opens the partition, then by the forwarding thread. */
+export const PARTITION_LOSS_EPOCH_AT = 3 * LINE_WORDS + 11
 /**
  * The slot (plus one; 0 for none) and the writer of the next partition added to the topic. Written once, by the host. Producers read the
  * first word for every record, so it is on a different cache line from the signal.
@@ -229,6 +236,8 @@ export const LANE_RING_AT = 5
 export const LANE_RING_BYTES_AT = 6
 export const LANE_ACKS_AT = 7
 export const LANE_ACKS_COUNT_AT = 8
+/** The count of losses that the lane's batches assume, plus one; 0 if they assume none. Written before the first batch. */
+export const LANE_LOSSES_AT = 9
 /** The producer's id, stored as a double in two words. */
 export const LANE_PRODUCER_ID_AT = 10
 /** Written by the producer: the end of the published data in 8-byte units, and the number of published batches. */

@@ -22,11 +22,13 @@ import type {
   Membership,
 } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
+import { onLosses } from '../../client/loss-listeners.js'
 import type { TopicPlace } from '../../client/place.js'
 import { offsetOfTime } from '../../read/reader.js'
 import type { Attendance, Destination, DistantMember } from '../../shared/destination.js'
 import { deletedTopicError } from '../../shared/errors.js'
 import type { CursorEvent } from '../../shared/events.js'
+import { localGeneration, partitionLosses, storedGeneration } from '../../shared/losses.js'
 import { randomId } from '../../shared/machine.js'
 import type { GroupLag } from '../../shared/stats.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
@@ -57,6 +59,8 @@ export interface ClusterGroupsOptions {
 interface Member {
   thread: ConsumerThread
   state: DistantMember
+  /** By partition: the count of losses to which its share applies. */
+  losses: readonly number[]
   /** Why the member is no longer in its group. */
   failure?: unknown
 }
@@ -76,10 +80,14 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   constructor(options: ClusterGroupsOptions) {
     this.#options = options
+    onLosses(options.client, () => {
+      for (const member of this.#members.values()) this.#releaseLost(member)
+    })
   }
 
   async cursorLog(): Promise<CursorLogPlace> {
-    this.#cursors ??= await this.#options.openCursorTopic()
+    // A restored log may have another cursor log.
+    this.#cursors = await this.#options.openCursorTopic()
     // A threshold of 0 causes the first commit to request a compaction. The reply to that request contains the real threshold.
     return { place: this.#cursors, compactAt: 0 }
   }
@@ -108,7 +116,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
       ...(request.identity && { identity: request.identity }),
       ...(request.blockedTimeoutMs !== undefined && { blockedTimeoutMs: request.blockedTimeoutMs }),
     }
-    const member = { thread: request, state }
+    const member = { thread: request, state, losses: partitionLosses(client.memory, place.partitions) }
     this.#members.set(id, member)
     try {
       this.#applyReply(member, await destination.attend(member.state, request.client))
@@ -141,6 +149,25 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     this.#heartbeat(member, { shares, isAssigned, asked: questions.map((question) => question.id) })
     this.#links.notify(member.thread, id)
     for (const question of fresh) this.#links.notify(member.thread, { ...question, member: id })
+    this.#releaseLost(member)
+  }
+
+  /** Releases the partitions that have lost records, so that they are granted again at the group's cursors. */
+  #releaseLost(member: Member): void {
+    const { client, placeOf } = this.#options
+    const { id, topic, shares } = member.state
+    if (shares === null || member.failure !== undefined) return
+    const before = member.losses
+    member.losses = partitionLosses(client.memory, placeOf(topic)?.partitions ?? [])
+    const isLost = (partition: number): boolean => (member.losses[partition] ?? 0) !== (before[partition] ?? 0)
+    if (!member.losses.some((_, partition) => isLost(partition))) return
+    // Do this even if there is nothing to release, because a reply that is on its way may be from before the loss.
+    const lost = shares.filter(({ partition }) => isLost(partition))
+    this.#release(
+      member,
+      lost.map(({ partition, generation }) => ({ partition, generation })),
+    )
+    this.#links.notify(member.thread, id)
   }
 
   #heartbeat(member: Member, change: Partial<DistantMember>): void {
@@ -164,6 +191,8 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     if (member === undefined) throw consumerFencedError(group)
     if (member.failure !== undefined) throw member.failure
     if (isLeaving && !member.state.isLeaving) this.#heartbeat(member, { isLeaving })
+    this.#releaseLost(member)
+    const { losses } = member
     const { topic, createdMs, shares } = member.state
     // This process may first learn of new partitions from the coordinator.
     await this.#options.grow(
@@ -171,7 +200,10 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
       createdMs,
       (shares ?? []).reduce((count, { partition }) => Math.max(count, partition + 1), 0),
     )
-    return [...(shares ?? [])]
+    return (shares ?? []).map((share) => ({
+      ...share,
+      generation: localGeneration(share.generation, losses[share.partition] ?? 0),
+    }))
   }
 
   /** Notifies the coordinator at once, so that a consumer that stops at the end of the topic waits for the new partitions. */
@@ -185,12 +217,22 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
   }
 
   async isAssigned({ member: id }: Membership): Promise<boolean> {
-    return this.#members.get(id)?.state.isAssigned !== false
+    const member = this.#members.get(id)
+    if (member !== undefined) this.#releaseLost(member)
+    return member?.state.isAssigned !== false
   }
 
   async releasePartitions({ member: id }: Membership, releases: HeldPartition[]): Promise<void> {
     const member = this.#members.get(id)
     if (member === undefined || member.failure !== undefined) return
+    const current = releases.flatMap(({ partition, generation: local }) => {
+      const generation = storedGeneration(local, member.losses[partition] ?? 0)
+      return generation === undefined ? [] : [{ partition, generation }]
+    })
+    this.#release(member, current)
+  }
+
+  #release(member: Member, releases: HeldPartition[]): void {
     const { shares, released } = member.state
     const isKept = (share: HeldPartition): boolean =>
       !releases.some(({ partition, generation }) => partition === share.partition && generation === share.generation)
