@@ -11,7 +11,7 @@ export {
 export { differentLogError } from './backup/backup-partition.js'
 export { changesTooFast } from './backup/cut.js'
 export { clusterBackupRequiredError, needsClusterBackup } from './backup/node-backup.js'
-export { nodeFolderOf, registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
+export { registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
 export { isQuickToOpen } from './backup/quick-opening.js'
 export { dropStage, finishStagedBackup } from './backup/staged-backup.js'
 export {
@@ -215,6 +215,7 @@ export { errorsOf, fieldsOf, isError, tagOf } from './is-error.js'
 export { keyText, toBase64, toJson, toUtf8 } from './json-text.js'
 export * from './limits.js'
 export { beginPartition, dropHalfBegun, type PartitionStart } from './log/begin-partition.js'
+export { noteDurable, syncIfCopied } from './log/copied-log.js'
 export {
   asDivergences,
   commonEnd,
@@ -246,7 +247,7 @@ export {
 } from './log/history-file.js'
 export type { KnownGood } from './log/known-good.js'
 export { ensureLogId, LOG_ID_FILE, loadLogId } from './log/log-id.js'
-export { isNodeFolder, requireNoNodeFolder } from './log/node-folder.js'
+export { isNodeFolder, nodeFolderOf, requireNoNodeFolder } from './log/node-folder.js'
 export { offsetInAll, requireOffset } from './log/offset-in-all.js'
 export { offsetOfTime } from './log/offset-of-time.js'
 export { PartitionLog, type PartitionLogOptions } from './log/partition-log.js'

@@ -4,10 +4,12 @@ import path from 'node:path'
 import {
   type DirectoryLock,
   isWalrusError,
+  noteDurable,
   openKnownPartitions,
   openWatermarks,
   PoolGauges,
   requireKnownPartitions,
+  syncIfCopied,
   type Timer,
   WalrusError,
   WatermarkPlaces,
@@ -61,12 +63,14 @@ export class NodeBase {
     this.#lock = machine.lock(directory)
     try {
       requireKnownPartitions(fs, directory, true)
+      syncIfCopied(fs, directory)
       const membership = new NodeMembership(machine, directory, settings)
       replayWals(machine, directory)
       const opening = 1 + Math.floor(machine.random() * (2 ** 32 - 1))
       const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
       openKnownPartitions(fs, directory, opening)
       const watermarks = new WatermarkPlaces(directory, opening, openWatermarks(fs, directory, opened))
+      noteDurable(fs, directory)
       const pools = new PoolGauges((message, pool) => settings.onEvent?.({ type: 'pool-filling', pool, message }))
       this.mode = new SecurityMode(membership, security)
       this.connections = new ClientConnections({

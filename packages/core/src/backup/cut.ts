@@ -93,7 +93,7 @@ function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | un
   const budget: FileBudget = { left: filesMax }
   const names = topicNames(fs, directory)
   const topics = names.map((name): CutTopic => {
-    const { config, partitions } = viewTopic(fs, directory, name)
+    const { config, partitions } = viewTopic(fs, directory, name, false, true)
     const pin = (view: PartitionView): CutPartition => {
       const pinned = new PinnedPartition(fs, view.directory, budget)
       pins.push(pinned)

@@ -1,7 +1,7 @@
 import { WalrusError } from '../errors.js'
+import { nodeFolderOf } from '../log/node-folder.js'
 import { TopicStore } from '../log/topics/topic-store.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { nodeFolderOf } from './node-copy.js'
 import { listedPartitions, missingPartitions } from './whole-backup.js'
 
 const SAFE_WAY =

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { isDurable } from '../log/copied-log.js'
 import { PARTITIONS_FOLDER } from '../log/topics/known-partitions.js'
 import { DELETED_PREFIX } from '../log/topics/topic-store.js'
 import { listWalFiles } from '../log/wal/wal-folder.js'
@@ -10,8 +11,8 @@ import { STAGE_FOLDER } from './whole-backup.js'
 const QUICK_ENTRIES_MAX = 64
 
 /**
- * Whether a log can be opened in a short, bounded time. It cannot if it has many topics or partitions, or if a crash has left a write-ahead
- * log to replay, or a backup or a deletion to finish.
+ * Whether a log can be opened in a short, bounded time. It cannot if it has many topics or partitions, if it is a copy, or if a crash has left a
+ * write-ahead log to replay, or a backup or a deletion to finish.
  */
 export function isQuickToOpen(fs: FileSystem, namespace: string): boolean {
   try {
@@ -20,7 +21,8 @@ export function isQuickToOpen(fs: FileSystem, namespace: string): boolean {
       names.length <= QUICK_ENTRIES_MAX &&
       !names.some((name) => name === STAGE_FOLDER || name.startsWith(DELETED_PREFIX)) &&
       (listIfDirectory(fs, path.join(namespace, PARTITIONS_FOLDER))?.length ?? 0) <= QUICK_ENTRIES_MAX &&
-      listWalFiles(fs, namespace).length === 0
+      listWalFiles(fs, namespace).length === 0 &&
+      isDurable(fs, namespace)
     )
   } catch {
     // Opening the log reports the error.

@@ -11,6 +11,7 @@ import { openSegmentFile } from '../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { retryIfRemoved } from '../storage/publish-file.js'
+import { syncFoundDirectory, syncFoundFile } from '../storage/sync-found.js'
 import { corrupt, endsEarly, witnessAfter } from './recovery/recovered-segment.js'
 import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
@@ -34,6 +35,11 @@ export interface ReadableOptions {
   watermark: Watermark | undefined
   /** Whether the writer is still running, which makes its watermark authoritative. */
   isLive: boolean
+  /**
+   * Set if records that are not acknowledged may still be withdrawn: by a writer that cannot be detected, or by a cluster's next leader.
+   * They are then left out.
+   */
+  isTailProvisional?: boolean
   /** Continue past damage, for readers that tolerate gaps. */
   skip: boolean
   /** Pass the same instance for all partitions of a topic. */
@@ -41,13 +47,15 @@ export interface ReadableOptions {
 }
 
 /**
- * Determines how far a partition is acknowledged. Read-only, and works with or without a running writer. Throws
+ * Determines how far a partition may be read. Changes no file, and works with or without a running writer. Throws
  * `SEGMENT_CORRUPT` if a strict open would, or if some records exist only in the write-ahead log.
  *
  * A live writer's watermark is authoritative. Without a writer, the watermark may be too high (a power failure lost unsynced
- * records) or stale (the disk kept an earlier page), so the unsealed records are scanned up to the first damage. They count as
- * acknowledged if they are below the watermark and not from a later epoch, or if a later batch's stamp covers them.
- * Without a watermark, all intact records count, because the next open would keep them.
+ * records) or stale (the disk kept an earlier page), so the unsealed records are scanned up to the first damage. They are
+ * *confirmed* if they are below the watermark and not from a later epoch, or if a later batch's stamp covers them.
+ *
+ * The records after those may have been acknowledged before a power failure, or never synced by a killed writer. The files cannot tell
+ * which, but the next open keeps them in both cases. So they are synced here, and count too. Without a watermark, all intact records count.
  */
 export function findReadable(options: ReadableOptions): ReadablePlace {
   return retryIfRemoved(() => findOnce(options))
@@ -83,6 +91,8 @@ class Tail {
   /** Batch boundaries that a later stamp may still confirm. */
   #unconfirmed: End[] = []
   #isWatermarkCurrent = true
+  /** The paths of the scanned segments. */
+  readonly #scanned: string[] = []
 
   constructor(options: ReadableOptions, bases: readonly number[]) {
     this.#options = options
@@ -103,11 +113,15 @@ class Tail {
       }
       if (!this.#read(base, ordinal)) break
     }
-    const { watermark } = this.#options
+    const { fs, directory, watermark, isTailProvisional } = this.#options
     if (watermark === undefined) return this.#intact
     this.#requireSynced(watermark)
     this.#confirm()
-    return this.#confirmed
+    if (isTailProvisional || this.#confirmed.offset === this.#intact.offset) return this.#confirmed
+    // Sync after the scan, so that the syncs cover all that it found.
+    for (const name of this.#scanned) syncFoundFile(fs, name)
+    syncFoundDirectory(fs, directory)
+    return this.#intact
   }
 
   /** Throws if synced records are missing. They cannot legitimately disappear, so their absence means corruption. */
@@ -152,6 +166,7 @@ class Tail {
       }
       this.#acknowledged = Math.max(this.#acknowledged, readSegmentHeader(file, name)?.acknowledgedOffset ?? 0)
       this.#advance(base, SEGMENT_HEADER_BYTES, base)
+      this.#scanned.push(name)
       const scan = scanSegment({
         file,
         segmentId: identity.segmentId,

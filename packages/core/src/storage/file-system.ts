@@ -20,6 +20,8 @@ export interface FileSystem {
   exists(path: string): boolean
   /** Set if this file system reads stubs: a view of the same files that throws `COLD_READ` if a read needs the object store. */
   readonly local?: FileSystem | undefined
+  /** Set if this file system reads stubs: the files as they are on the disk. */
+  readonly raw?: FileSystem | undefined
 }
 
 /** The extra members of an open stub. A stub presents the original file's bytes and size, and is read-only. */

@@ -1,5 +1,7 @@
 import fs from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
+import { systemErrorCode } from '../errors.js'
 import { LOCK_FILE } from './directory-lock.js'
 import { listedLocks, marksOf } from './directory-mark.js'
 
@@ -58,6 +60,17 @@ export function lockHolder(directory: string): number | undefined {
     return Number.isNaN(pid) ? undefined : pid
   } catch {
     return undefined
+  }
+}
+
+/** Whether a process that took a lock at `lockedMs` may still hold it unseen. Only Linux reports who holds a lock. */
+export function mayHoldUnseen(pid: number, lockedMs: number, platform = process.platform): boolean {
+  if (platform === 'linux' || lockedMs < Date.now() - 1000 * os.uptime()) return false
+  try {
+    // Signal 0 only checks that the process exists.
+    return process.kill(pid, 0)
+  } catch (error) {
+    return systemErrorCode(error) === 'EPERM'
   }
 }
 

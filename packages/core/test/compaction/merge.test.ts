@@ -229,7 +229,9 @@ describe('a merge whose removals were only partly durable', () => {
       expect(findReadable(place).offset).toBe(END)
       // After a power failure, the watermark may be stale. The last batch then has no later one to confirm it.
       const stale = { offset: 5, baseOffset: 4, position: 0, offsetFirst: 0, opening: 1, isSynced: true }
-      expect(findReadable({ ...place, watermark: { ...stale, leaseEpoch: filled.leaseEpoch } }).offset).toBe(END - 1)
+      const watermark = { ...stale, leaseEpoch: filled.leaseEpoch }
+      expect(findReadable({ ...place, watermark, isTailProvisional: true }).offset).toBe(END - 1)
+      expect(findReadable({ ...place, watermark }).offset).toBe(END)
       expect(producersAt(fs, PARTITION, 9)).toHaveLength(1)
       expectWhole(fs, PARTITION)
     }

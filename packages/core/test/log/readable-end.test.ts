@@ -11,6 +11,8 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 const SMALL: Partial<PartitionLogOptions> = { segmentBytes: 4096 }
 
+const PROVISIONAL = { isTailProvisional: true }
+
 function watermarkOf(log: PartitionLog, offset = log.offsetNext): Watermark {
   const { openBaseOffset: baseOffset, positionWritten: position, leaseEpoch } = log
   return { offset, baseOffset, position, offsetFirst: log.offsetFirst, leaseEpoch, opening: 1, isSynced: false }
@@ -20,14 +22,15 @@ const readable = (directory: string, watermark?: Watermark, options: Partial<Rea
   findReadable({ fs: new NodeFileSystem(), directory, partition: 0, watermark, isLive: false, skip: false, ...options })
 
 describe('without a live writer', () => {
-  test('only records below the watermark are readable', () => {
+  test('records above the watermark are readable, unless they may still be withdrawn', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a', 'b')
     const watermark = watermarkOf(log)
     append(log, 'c')
     log.abandon()
-    expect(readable(directory, watermark)).toMatchObject({
+    expect(readable(directory, watermark)).toMatchObject({ offset: 3 })
+    expect(readable(directory, watermark, PROVISIONAL)).toMatchObject({
       offsetFirst: 0,
       offset: 2,
       baseOffset: 0,
@@ -78,7 +81,7 @@ describe('without a live writer', () => {
     append(second, 'c')
     expect(second.leaseEpoch).toBeGreaterThan(stale.leaseEpoch)
     second.abandon()
-    expect(readable(directory, stale)).toMatchObject({ offset: 2 })
+    expect(readable(directory, stale, PROVISIONAL)).toMatchObject({ offset: 2 })
   })
 
   test('records are readable if a later batch proves that they were acknowledged, even if the watermark lags', () => {
@@ -90,7 +93,7 @@ describe('without a live writer', () => {
     append(log, 'c')
     append(log, 'd')
     log.abandon()
-    expect(readable(directory, watermark)).toMatchObject({ offset: 2 })
+    expect(readable(directory, watermark, PROVISIONAL)).toMatchObject({ offset: 2 })
   })
 
   test('everything that recovery would keep is readable if there is no watermark', () => {
@@ -104,7 +107,7 @@ describe('without a live writer', () => {
     expect(openPartition(directory).offsetNext).toBe(2)
   })
 
-  test('the end of a sealed segment is taken from its index, but reads are still limited by the watermark', () => {
+  test('the end of a sealed segment is taken from its index, but a provisional tail is still limited by the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, SMALL)
     let early: Watermark | undefined
@@ -117,9 +120,10 @@ describe('without a live writer', () => {
     expect(fs.readdirSync(directory).filter((name) => name.endsWith('.index')).length).toBeGreaterThan(2)
     expect(readable(directory, end)).toMatchObject({ offset: 10 })
     expect(readable(directory)).toMatchObject({ offset: 10 })
-    expect(readable(directory, early)).toMatchObject({ offset: 5 })
+    expect(readable(directory, early)).toMatchObject({ offset: 10 })
+    expect(readable(directory, early, PROVISIONAL)).toMatchObject({ offset: 5 })
     // With a stale watermark, only the batch stamps show which records were acknowledged.
-    expect(readable(directory, { ...end, offset: 0, leaseEpoch: 0 }).offset).toBeLessThan(10)
+    expect(readable(directory, { ...end, offset: 0, leaseEpoch: 0 }, PROVISIONAL).offset).toBeLessThan(10)
   })
 
   test('a missing or empty partition has no readable records', () => {

@@ -11,7 +11,7 @@ import type { RecoveryMode } from '#core/segment/recovery.js'
 import { type RolledSegment, sealSegment } from '#core/segment/seal.js'
 import { basesWithSuffix, INDEX_SUFFIX } from '#core/segment/segment-name.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
-import { below, type Random } from '../support/random.js'
+import { below, type Random, randomOf } from '../support/random.js'
 import { readOver } from '../support/read-over.js'
 import type { SimulatedDisk } from '../support/simulated-disk.js'
 
@@ -290,19 +290,30 @@ export class Story {
   }
 
   /**
-   * Checks read-only access without a writer. The latest watermark must expose exactly the acknowledged records. A stale watermark must not
-   * expose any unacknowledged record. Returns the number of intact records.
+   * Checks read-only access without a writer. If the tail is provisional, the latest watermark must expose exactly the acknowledged records,
+   * and a stale one no others. Otherwise any watermark must expose all acknowledged records, and only records that survive a power failure.
+   * Returns the number of intact records.
    */
   #checkReadOnly(): number {
-    const readable = (watermark: Watermark | undefined): number =>
-      findReadable({ fs: this.disk, directory: DIRECTORY, partition: 0, watermark, isLive: false, skip: false }).offset
+    const place = { directory: DIRECTORY, partition: 0, isLive: false, skip: false }
+    const readable = (watermark: Watermark | undefined, fs = this.disk): number =>
+      findReadable({ ...place, fs, watermark, isTailProvisional: true }).offset
     let intact = 0
     this.disk.calmly(() => {
       const watermarks = this.#watermarks
       if (watermarks.length > 0) {
         equal(readable(watermarks.at(-1)), this.#acknowledged, 'records that are readable by the watermark')
-        const past = readable(watermarks[this.recoveries % watermarks.length])
+        const stale = watermarks[this.recoveries % watermarks.length]
+        const past = readable(stale)
         if (past > this.#acknowledged) throw new Error(`${past} records are readable by a stale watermark`)
+        // Use a clone, because the reader's syncs would hide a recovery that omits its own.
+        const disk = this.disk.clone()
+        const shown = findReadable({ ...place, fs: disk, watermark: stale }).offset
+        if (shown < this.#acknowledged) throw new Error(`a stale watermark hides the records from offset ${shown} on`)
+        disk.losePower(randomOf(this.recoveries))
+        // Pages that a failed sync has dropped become durable only when a writer rewrites them.
+        if (this.disk.droppedIn.size === 0 && readable(undefined, disk) < shown)
+          throw new Error(`a power failure takes back some of the ${shown} records that a reader was shown`)
       }
       intact = readable(undefined)
     })

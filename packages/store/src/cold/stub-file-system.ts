@@ -19,6 +19,10 @@ export class StubFileSystem implements FileSystem {
     this.local = source === undefined ? this : new StubFileSystem(fs, undefined)
   }
 
+  get raw(): FileSystem {
+    return this.#fs
+  }
+
   open(path: string, mode: 'read' | 'write' | 'create'): OpenFile {
     const file = this.#fs.open(path, mode)
     if (mode === 'create' || !SEGMENT_FILE.test(path)) return file

@@ -14,6 +14,7 @@ import {
   loadRegistry,
   maybeBarEarlierReleases,
   maybeNoteRestore,
+  noteDurable,
   openKnownPartitions,
   openWatermarks,
   type ProducerOpening,
@@ -22,6 +23,7 @@ import {
   replayWal,
   requireKnownPartitions,
   saveHistory,
+  syncIfCopied,
   type TopicConfig,
   type TopicHistory,
   type TopicRequest,
@@ -72,13 +74,16 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     prepare(opened) {
       topics.requireKnownFeatures()
       dropStage(fs, directory)
+      syncIfCopied(fs, directory)
       topics.finishDeletions()
       // If a partition's replay fails, it keeps its WAL ticket, and the replay is retried when the partition is opened.
       replayWal(fs, directory, Date.now())
       ensureLogId(fs, directory, randomBytes(16).toString('hex'))
       maybeNoteRestore(fs, directory)
       openKnownPartitions(fs, directory, opened.opening)
-      return openWatermarks(fs, directory, opened)
+      const entries = openWatermarks(fs, directory, opened)
+      noteDurable(fs, directory)
+      return entries
     },
     openTopic(name, request, defaults) {
       admitTopic(fs, directory, name, request)

@@ -132,7 +132,7 @@ class TieredNode implements BackupSource {
       const isHere = here !== undefined && here.createdMs > (catalog.deletionsOf(name)?.untilMs ?? -1)
       const config = known ?? (isHere ? here : undefined)
       if (config === undefined) continue
-      const views = isHere ? viewTopic(this.#fs, directory, name).partitions : []
+      const views = isHere ? viewTopic(this.#fs, directory, name, false, true).partitions : []
       const partitions: Sources[] = []
       for (let number = 0; number < config.partitions; number++) {
         const partition = catalog.keyOf(name, number)

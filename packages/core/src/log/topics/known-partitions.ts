@@ -34,7 +34,7 @@ function lastOpeningFile(fs: FileSystem, namespace: string): string | undefined 
 }
 
 /** Creates the file, and returns whether it did. Tolerates a full disk, because the log must still open so that it can be trimmed. */
-function createIfRoom(fs: FileSystem, file: string): boolean {
+export function createIfRoom(fs: FileSystem, file: string): boolean {
   try {
     fs.open(file, 'create').close()
     return true

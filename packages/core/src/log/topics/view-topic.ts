@@ -7,8 +7,10 @@ import {
   watermarkKey,
   watermarkPositions,
 } from '../../format/watermarks-file.js'
+import { isDeepEqual } from '../../realms.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { lockHolder } from '../../storage/lock-holder.js'
+import { lockHolder, mayHoldUnseen } from '../../storage/lock-holder.js'
+import { nodeFolderOf } from '../node-folder.js'
 import { findReadable, type ReadablePlace } from '../readable-end.js'
 import { WalCheck } from '../wal/wal-check.js'
 import { loadWatermarks } from '../watermarks/watermarks.js'
@@ -31,24 +33,45 @@ export interface TopicView {
 }
 
 /**
- * Determines how much of a topic may be read without the lock, with or without a running writer. Read-only. `directory` is the
+ * Determines how much of a topic may be read without the lock, with or without a running writer. Changes no file. `directory` is the
  * namespace's directory. Throws `UNKNOWN_TOPIC` or `SEGMENT_CORRUPT`.
+ *
+ * A stopped node does not know whether its cluster has committed its last records, or replaced them. They count only with `hasUncommitted`,
+ * or if the node is its cluster's only one.
  */
-export function viewTopic(fs: FileSystem, directory: string, name: string, skip = false): TopicView {
+export function viewTopic(
+  fs: FileSystem,
+  directory: string,
+  name: string,
+  skip = false,
+  hasUncommitted = false,
+): TopicView {
   const config = new TopicStore(fs, directory).get(name)
-  const { of } = publishedWatermarks(lockHolder(directory), loadWatermarks(fs, directory))
-  const partitions: PartitionView[] = []
   const walCheck = new WalCheck(fs)
-  for (let partition = 0; partition < config.partitions; partition++) {
+  const view = ({ of }: PublishedWatermarks, partition: number, isTailProvisional: boolean): PartitionView => {
     const { watermark, isLive } = of(config, partition)
-    const partitionDirectory = path.join(directory, name, String(partition))
-    const readable = findReadable({ fs, directory: partitionDirectory, partition, watermark, isLive, skip, walCheck })
-    partitions.push({ partition, directory: partitionDirectory, readable, watermark })
+    const place = { partition, directory: path.join(directory, name, String(partition)), watermark }
+    return { ...place, readable: findReadable({ ...place, fs, isLive, isTailProvisional, skip, walCheck }) }
   }
+  const load = (): PublishedWatermarks => publishedWatermarks(lockHolder(directory), loadWatermarks(fs, directory))
+  const before = load()
+  const isProvisional =
+    before.mayHaveUnseenWriter || (!hasUncommitted && nodeFolderOf(fs, directory)?.isAlone === false)
+  const partitions = Array.from({ length: config.partitions }, (_, at) => view(before, at, isProvisional))
+  const isPastWatermark = ({ readable, watermark }: PartitionView): boolean =>
+    readable.offset > (watermark?.offset ?? 0)
+  if (!partitions.some(isPastWatermark)) return { config, partitions }
+  // A watermark that has moved reveals a writer. The scan may have found its writes in progress, which it can still withdraw.
+  const after = load()
+  for (const { partition, watermark } of partitions)
+    if (!isDeepEqual(after.of(config, partition).watermark, watermark))
+      partitions[partition] = view(after, partition, true)
   return { config, partitions }
 }
 
 export interface PublishedWatermarks {
+  /** Whether the last writer may still be running, on a system that does not report who holds a lock. */
+  mayHaveUnseenWriter: boolean
   /** `isLive` is true if the writer that published the watermark is still running. */
   of(config: TopicConfig, partition: number): { watermark: Watermark | undefined; isLive: boolean }
 }
@@ -60,6 +83,7 @@ export function publishedWatermarks(holder: number | undefined, region: Region |
   const isHeld = header !== undefined && (header.pid === holder || header.pid === PID_OF_STORE)
   const places = region && watermarkPositions(region)
   return {
+    mayHaveUnseenWriter: header !== undefined && !isHeld && mayHoldUnseen(header.pid, header.openedMs),
     of({ name, createdMs }, partition) {
       const at = places?.get(watermarkKey(name, createdMs, partition))
       const watermark = at === undefined ? undefined : decodeWatermark(region!, at)
