@@ -37,11 +37,13 @@ const PARTS = {
     share: 1,
     steps: (minutes) => ['', ' --shared'].map((log) => `judge.mjs --seconds ${30 * minutes} --seed ${seed}${log}`),
   },
+  // Its least work takes about a quarter of an hour on two cores.
+  power: { share: 2, steps: (minutes) => ['power.mjs --sabotage', `power.mjs --minutes ${minutes}`] },
   mutants: { share: 2, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
 
 const { values } = readOptions('Runs the slow tests, and searches for bugs with fresh seeds, faults and mutants.', {
-  minutes: { type: 'number', default: '60', help: 'time that seeds, faults, chaos, judge and mutants share' },
+  minutes: { type: 'number', default: '60', help: 'time that seeds, faults, chaos, judge, power and mutants share' },
   only: { type: 'string', default: Object.keys(PARTS).join(), help: 'parts to run, separated by commas' },
   shard: { type: 'string', default: '1/1', help: "I/N splits the part 'tests' into N, and runs the Ith" },
 })

@@ -24,6 +24,7 @@ jobs:
           - { name: toolchains, options: "--only toolchains" }
           - { name: seeds, options: "--only seeds --minutes 60" }
           - { name: faults, options: "--only faults,chaos,judge --minutes 30" }
+          - { name: power, options: "--only power --minutes 30", isRoot: true }
           - { name: mutants, options: "--only mutants --minutes 30" }
     steps:
       - uses: actions/checkout@v5
@@ -51,7 +52,8 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y kcat
       # The tests of full and read-only disks are skipped unless they may mount in a user namespace.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run deep ${{ matrix.options }}
+      # Loop devices need root.
+      - run: ${{ matrix.isRoot && 'sudo -E env "PATH=$PATH"' || '' }} .ci/run deep ${{ matrix.options }}
         # Shorter than the job's limit, so that a run that hangs still has its files uploaded.
         timeout-minutes: 120
       # A seed does not replay the timing of real processes, so keep the data and logs that a failed run leaves.
