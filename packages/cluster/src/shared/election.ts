@@ -1,3 +1,4 @@
+import type { Mirroring } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
   type AnswerMessage,
   backoffMs,
@@ -60,6 +61,8 @@ export class Election {
   isPreferred = false
   /** Once another host has taken over the log in its store, no process may take it back by opening the files. */
   isFenced = false
+  /** How the owners have had the log open since this process joined. Once it is mirrored, it stays so. */
+  mirroring: Mirroring | undefined
   readonly #options: ElectionOptions
   readonly #running: Promise<void>
   #owner: Owner | undefined
@@ -129,7 +132,8 @@ export class Election {
 
   async #own(lock: DirectoryLock): Promise<true> {
     const { machine } = this.#options
-    const owner = new Owner(machine, lock, `${machine.process}/${++this.#terms}`)
+    const start = { mirroring: this.mirroring, isLastResort: this.failure !== undefined }
+    const owner = new Owner(machine, lock, `${machine.process}/${++this.#terms}`, start)
     this.#owner = owner
     this.#retryOwning?.cancel()
     this.#retryOwning = undefined

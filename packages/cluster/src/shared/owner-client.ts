@@ -1,4 +1,9 @@
-import { closedError, ownerTimeoutError, refusedInDoubt } from '@walrus-log/actors/internal/log/shared/errors.js'
+import {
+  closedError,
+  ownerTimeoutError,
+  refusedInDoubt,
+  storeFencedError,
+} from '@walrus-log/actors/internal/log/shared/errors.js'
 import { type AnswerOf, systemErrorCode, type Timer } from '@walrus-log/core'
 import { Election, LOST, type OwnerLink } from './election.js'
 import { type OwnerCalls, QUEUED_BYTES_MAX } from './protocol.js'
@@ -48,6 +53,8 @@ const CERTAIN = [
  */
 export class OwnerClient {
   readonly election: Election
+  /** Whether this process may have changed the log. */
+  hasChanged = false
   readonly #machine: SharedMachine
   readonly #timeoutMs: number
   readonly #checkMs: number
@@ -105,6 +112,7 @@ export class OwnerClient {
     abort?: () => void,
   ): Promise<Result> {
     const { what, remedy, timeoutMs = this.#timeoutMs, repeatMsMax = Number.POSITIVE_INFINITY } = options
+    this.hasChanged ||= remedy !== undefined
     const machine = this.#machine
     const [startMs, startDateMs] = [machine.nowMs(), machine.dateMs()]
     return new Promise<Result>((resolve, reject) => {
@@ -133,6 +141,8 @@ export class OwnerClient {
         const { link } = this
         try {
           if (this.#isClosed) throw closedError()
+          // A fenced process never becomes the owner, so there may never be one again.
+          if (link === undefined && this.election.isFenced && what !== undefined) throw storeFencedError()
           if (link === undefined) abort?.()
         } catch (error) {
           return fail(error)

@@ -1,10 +1,12 @@
 import type { OwnerState, OwnerUpdate, SentEvent, SharedCalls } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { encodeError, systemErrorCode } from '@walrus-log/core'
+import type { HostMirror } from './host-mirror.js'
 import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'
 
 /** Tells the host what the owner reports, and what this process's own attempts to become the owner do. */
 export class OwnerUpdates implements SharedCalls {
   readonly #client: OwnerClient
+  readonly #mirror: HostMirror
   #hasJoined = false
   /** The last failure that was reported. */
   #failure: string | undefined
@@ -12,8 +14,10 @@ export class OwnerUpdates implements SharedCalls {
   readonly #unread: OwnerUpdate[] = []
   #wake: () => void = () => {}
 
-  constructor(client: OwnerClient) {
+  constructor(client: OwnerClient, mirror: HostMirror) {
     this.#client = client
+    this.#mirror = mirror
+    mirror.onEvent = (event) => this.#add({ events: [event], topics: [] })
   }
 
   async join(): Promise<OwnerState> {
@@ -36,15 +40,16 @@ export class OwnerUpdates implements SharedCalls {
     this.#hasJoined = true
     this.#failure = undefined
     election.failure = undefined
-    election.isFenced ||= state.isFenced
+    this.#mirror.takeState(state)
   }
 
   async news(): Promise<OwnerUpdate> {
     if (this.#unread.length === 0) {
       this.#asking ??= this.#client.ask(NO_TIMEOUT, 'news').then((update) => {
         this.#asking = undefined
-        this.#take(update.state)
         this.#add(update)
+        this.#take(update.state)
+        this.#mirror.takeEvents(update.events)
       })
       await new Promise<void>((resolve, reject) => {
         this.#wake = resolve
@@ -75,7 +80,14 @@ export class OwnerUpdates implements SharedCalls {
   }
 
   stored(waitsForever: boolean, changedTopic?: string): Promise<void> {
-    const options = waitsForever ? NO_TIMEOUT : { what: 'waiting for the object store' }
-    return this.#client.ask(options, 'stored', waitsForever, changedTopic ?? null)
+    return this.#mirror.stored(waitsForever, changedTopic)
+  }
+
+  changesStored(): Promise<void> {
+    return this.#mirror.changesStored()
+  }
+
+  async beginClosing(): Promise<void> {
+    this.#mirror.beginClosing()
   }
 }

@@ -1,4 +1,4 @@
-import type { OwnedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import type { OwnedLog, OwnerHooks } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { LogEvent } from '@walrus-log/actors/internal/log/shared/events.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
@@ -13,6 +13,8 @@ const STATS_MS = 1000
 const SUCCESSOR_MS = 5000
 /** How long after a connection has ended its process's file is removed. An exiting process may hold that lock a little longer. */
 const SWEEP_MS = 2000
+/** Processes of version 1 can leave a host with both. The mirror then continues. */
+const MIRRORINGS = ['mirrored', 'unmirrored'] as const
 
 /** Why a process is no longer the owner. */
 export type OwnerEnd =
@@ -22,6 +24,9 @@ export type OwnerEnd =
   | { reason: 'failed'; error: unknown }
   /** It made way because of a fault of its own process. */
   | { reason: 'unwell'; error: unknown }
+
+/** What a process knows when its term begins. `mirroring` is undefined if it has not seen the log open. */
+export type TermStart = Pick<OwnerHooks, 'mirroring' | 'isLastResort'>
 
 /**
  * One term of a process as the owner of a shared log. It has the files open, and answers the calls of every process, including its own.
@@ -51,7 +56,7 @@ export class Owner implements SessionOwner {
   #onOpened!: (log: OwnedLog) => void
   #onEnding!: (end: OwnerEnd) => void
 
-  constructor(machine: SharedMachine, lock: DirectoryLock, term: string) {
+  constructor(machine: SharedMachine, lock: DirectoryLock, term: string, start: TermStart) {
     this.#machine = machine
     this.#lock = lock
     this.#term = term
@@ -60,13 +65,14 @@ export class Owner implements SessionOwner {
     })
     this.groups = new OwnerGroups(machine, this.opened)
     this.ended = this.#run(
+      start,
       new Promise((resolve) => {
         this.#onEnding = resolve
       }),
     )
   }
 
-  async #run(ending: Promise<OwnerEnd>): Promise<OwnerEnd> {
+  async #run({ mirroring, isLastResort }: TermStart, ending: Promise<OwnerEnd>): Promise<OwnerEnd> {
     let log: OwnedLog
     try {
       // Listen first, so that the other processes can tell a long recovery from an owner that does not run.
@@ -76,6 +82,8 @@ export class Owner implements SessionOwner {
         (error, hasKnocked) => this.#onFailure(error, hasKnocked),
       )
       log = await this.#machine.openLog({
+        mirroring: MIRRORINGS.find((each) => each === mirroring || this.#machine.isDeclared(each)),
+        isLastResort,
         lock: { release: () => this.#release() },
         onEvent: (event) => this.#onEvent(event),
         onFailed: (error) => this.#onFailure(error),
@@ -96,12 +104,24 @@ export class Owner implements SessionOwner {
     this.#statsTimer?.cancel()
     this.groups.close()
     try {
-      await log.close()
+      await log.close(end.reason === 'closed' && this.#isLast())
       return end
     } catch (error) {
       return { error, ...end }
     } finally {
       this.#release()
+    }
+  }
+
+  /** Whether no process will continue the mirror. The sessions show those that have not declared yet, or are of version 1. */
+  #isLast(): boolean {
+    for (const session of this.#channels.values())
+      if (session === undefined || (session !== this.#own && !session.hasDeparted)) return false
+    try {
+      return !this.#machine.isDeclared('mirrored')
+    } catch {
+      // The lease expires by itself.
+      return false
     }
   }
 

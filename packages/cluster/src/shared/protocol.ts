@@ -56,6 +56,8 @@ export interface OwnerCalls extends ServedCalls {
   news(): OwnerUpdate
   prefer(isPreferred: boolean): void
   canOwn(canOwn: boolean): void
+  /** Version 2. The process is closing the log, so the owner that answers must not leave the store's lease to it. */
+  depart(): void
   /** See `GroupCoordinator.attend`. */
   attend(member: DistantMember): Attendance | null
   leave(id: number): void

@@ -30,7 +30,7 @@ type SessionCalls = Omit<OwnerCalls, keyof OwnedLog['calls']>
 const EVENTS_MAX = 1000
 const TOPICS_MAX = 1000
 /** The calls that are answered while the files are being opened. */
-const EARLY = ['ping', 'news', 'prefer', 'canOwn']
+const EARLY = ['ping', 'news', 'prefer', 'canOwn', 'depart']
 
 /**
  * The owner's end of one process's connection. Calls start in the order in which they arrive. When the connection ends, the process's
@@ -38,6 +38,8 @@ const EARLY = ['ping', 'news', 'prefer', 'canOwn']
  */
 export class OwnerSession {
   isPreferred: boolean
+  /** See `OwnerCalls.depart`. */
+  hasDeparted = false
   /** The version of the protocol that both sides speak. */
   readonly version: number
   readonly #owner: SessionOwner
@@ -118,6 +120,9 @@ export class OwnerSession {
       this.#owner.preferenceChanged()
     },
     canOwn: (canOwn) => this.#onCanOwn?.(canOwn === true),
+    depart: () => {
+      this.hasDeparted = true
+    },
     attend: (member) => this.#attend(member),
     leave: (id) => this.#leave(id),
     groups: (topic) => this.#owner.groups.groups(topic),

@@ -1,4 +1,5 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
+import { STORE_FENCED } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { BeforeSend } from '@walrus-log/actors/internal/log/shared/destination.js'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
@@ -14,6 +15,7 @@ import { Heartbeats } from '../client/heartbeats.js'
 import { mayChangeTopic } from '../client/topic-changes.js'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
 import { LOST, type OwnerLink } from './election.js'
+import { HostMirror } from './host-mirror.js'
 import { NO_TIMEOUT, type OwnerCallOptions, OwnerClient } from './owner-client.js'
 import { OwnerUpdates } from './owner-updates.js'
 import type { SharedMachine } from './shared-machine.js'
@@ -48,7 +50,8 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     () => heartbeats.joined,
     () => updates.onElectionChanged(),
   )
-  const updates = new OwnerUpdates(client)
+  const mirror = new HostMirror(client, machine)
+  const updates = new OwnerUpdates(client, mirror)
 
   function heartbeat(wanted: () => DistantMember | undefined): Promise<Attendance | null> {
     const options = wanted()?.shares === null ? { what: `joining group ${wanted()?.group}` } : NO_TIMEOUT
@@ -68,6 +71,8 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
   async function append(partition: DistantPartition, produced: ProducedBatch): Promise<number> {
     const { batch, isFirst, isResent = false, onEnds, onProgress } = produced
     const { link } = client
+    client.hasChanged = true
+    if (client.election.isFenced) return STORE_FENCED
     if (link === undefined) throw NOT_CONNECTED
     const wait = { age: 0, onProgress }
     client.watch(wait)
@@ -170,7 +175,7 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
       return client.repeat({ what: 'the transaction', remedy, repeatMsMax }, attempt)
     },
     shortenCursors: (isLong = false) => client.ask(repeatable('compacting the cursor log'), 'shortenCursors', isLong),
-    finish: () => client.close(),
+    finish: () => mirror.leave().finally(() => client.close()),
     close: async () => machine.close(),
   }
 }

@@ -1,6 +1,7 @@
 // All that the processes of a shared log need of their host. Simulations supply their own.
 
 import type { OwnedLog, OwnerHooks } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import type { Mirroring } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import type { Clock, DirectoryLock } from '@walrus-log/core'
 
 /** One end of a connection. Messages arrive in order, and none is lost unless the connection ends. */
@@ -39,6 +40,10 @@ export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after' 
   register(): void
   /** Only for the owner: the living processes that have registered. Removes the files of the others. */
   consumers(): string[]
+  /** Tells all later owners how this process has the log open, until it ends or calls this again. If that fails, the next call retries. */
+  declare(mirroring: Mirroring | undefined): void
+  /** Only for the owner: whether any process, including this one, declares this. */
+  isDeclared(mirroring: Mirroring): boolean
   /** Only for the owner. */
   openLog(hooks: OwnerHooks): Promise<OwnedLog>
   close(): void

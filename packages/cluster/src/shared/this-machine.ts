@@ -4,6 +4,8 @@
 //   socket        where that process listens
 //   mark          names that process, in case the lock fails: see owner-mark.ts
 //   knock         left by a process that could own the log, and whose connections the owner has dropped
+//   mirrored      locked in shared mode by each process that has the log open with a store
+//   unmirrored    the same, without a store
 //   ID.process    locked by each process with consumers, so that a new owner knows for whose partitions to wait
 //
 // If they are deleted, each process creates its own again.
@@ -36,6 +38,7 @@ import { FrameReader } from '../net/wire/frame-reader.js'
 import { GatheredWrites } from '../net/wire/gathered-writes.js'
 import { OwnerMark } from './owner-mark.js'
 import { GREETING_BYTES_MAX, PROCESSES_MAX } from './protocol.js'
+import { SharedFileLock } from './shared-file-lock.js'
 import type { Channel, OnOwnerTrouble, SharedMachine } from './shared-machine.js'
 
 const SOCKET_FILE = 'socket'
@@ -61,6 +64,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
   let registered: DirectoryLock | undefined
   let registering: NodeJS.Timeout | undefined
   let lock: OwnerLock | undefined
+  const declared = new SharedFileLock()
   const sameDirectory = (): string => {
     if (fileIdOf(directory) === data.directoryId) return directory
     const message = `${directory} was moved, deleted or replaced while it was open; close the log and open it again`
@@ -112,10 +116,13 @@ export function machineOf(data: SharedLogData): SharedMachine {
         .readdirSync(folder)
         .filter((name) => name.endsWith(PROCESS_SUFFIX) && isLockedElseRemove(path.join(folder, name)))
         .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
+    declare: (mirroring) => declared.hold(mirroring && path.join(folder, mirroring)),
+    isDeclared: (mirroring) => SharedFileLock.isHeld(path.join(folder, mirroring)),
     openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
       clearInterval(registering)
       registering = undefined
+      declared.hold(undefined)
       registered?.release()
       registered = undefined
     },

@@ -1,1 +1,1 @@
-export { type Lag, Mirror, type MirrorEvent, type MirrorOptions } from './mirror.js'
+export { type Lag, type LateWriter, Mirror, type MirrorEvent, type MirrorOptions } from './mirror.js'

@@ -1,12 +1,14 @@
 import type { LogLink } from '@walrus-log/actors'
 import {
   assert,
+  backoffMs,
   CONFIG_FILE,
   type FileSystem,
   isDiskFull,
   isWalrusError,
   type SettledSegment,
   segmentFileName,
+  systemErrorCode,
   WalrusError,
   withCode,
 } from '@walrus-log/core'
@@ -63,8 +65,16 @@ export interface MirrorOptions {
   pauseRewrites?(isPaused: boolean): void
 }
 
+/** Stands in for a writer that the log could not wait for. */
+export interface LateWriter {
+  /** Why there is no writer yet. */
+  error: unknown
+  /** Makes one attempt. Rejects with `STORE_FENCED` if another host has taken over. */
+  connect(): Promise<StoreWriter>
+}
+
 /** A component that fails and recovers independently. */
-type Failing = WorkKind | 'disk' | 'check' | `topic ${string}`
+type Failing = WorkKind | 'connection' | 'disk' | 'check' | `topic ${string}`
 
 interface Waiter {
   /** If undefined, the caller waits for all topics. */
@@ -85,6 +95,9 @@ const OUTDATED_CUTS_TO_PAUSE = 2
 /** If this many cuts become outdated even with rewrites paused, the cause must be retention, so rewrites resume. */
 const OUTDATED_CUTS_TO_RESUME = 32
 const PAUSE_EVERY_MS = 200
+/** The pause between two attempts of a late writer. */
+const CONNECT_MS_MIN = 100
+const CONNECT_MS_MAX = 5000
 
 /**
  * Keeps a bucket up to date with a log that this process writes. Each round takes a cut and commits it. A round starts every `everyMs`, or
@@ -154,6 +167,31 @@ export class Mirror {
     this.#tick()
   }
 
+  /** Like `start`. Until there is a writer, the lag grows and `stored` waits, as in an outage. Never rejects. */
+  async startLate({ error, connect }: LateWriter): Promise<void> {
+    if (systemErrorCode(error) === 'STORE_FENCED') return this.#fence(error)
+    const { clock, everyMs, onLag } = this.#options
+    const sinceMs = clock.nowMs()
+    this.#lagSinceMs = sinceMs
+    const reportLag = (): void => {
+      this.#timer = clock.after(everyMs, reportLag)
+      onLag({ seconds: (clock.nowMs() - sinceMs) / 1000, bytes: 0 })
+    }
+    reportLag()
+    for (let attempts = 0; this.#end === undefined; attempts++) {
+      try {
+        const writer = await connect()
+        if (this.#end !== undefined) return writer.abort()
+        this.#timer?.cancel()
+        return this.start(writer)
+      } catch (error) {
+        if (systemErrorCode(error) === 'STORE_FENCED') return this.#fence(error)
+        this.#fail('connection', error)
+      }
+      await new Promise<void>((resolve) => clock.after(backoffMs(attempts, CONNECT_MS_MIN, CONNECT_MS_MAX), resolve))
+    }
+  }
+
   /** Starts a round immediately, or right after the current one. */
   hurry(): void {
     // If the disk is failing, leave the retry to the timer instead of retrying on every append.
@@ -202,6 +240,26 @@ export class Mirror {
   close(timeoutMs: number): Promise<void> {
     this.#closing ??= this.#close(timeoutMs)
     return this.#closing
+  }
+
+  /**
+   * Like `close`, if another process of this host continues the log. It keeps the lease, and leaves to that process whatever is not done
+   * within `limitMs`. Never rejects.
+   */
+  async handOver(limitMs: number): Promise<void> {
+    const timer = this.#options.clock.after(limitMs, () => this.abort())
+    try {
+      if (this.#writer === undefined || this.#failures.has('request')) return
+      await this.stored()
+      this.#stop(new WalrusError('CLOSED', 'the log is closed; open it again'))
+      // Its checkpoint lists the garbage, which frequent takeovers would otherwise keep for ever.
+      await this.#writer.close(true)
+    } catch {
+      // The successor meets the same failure, and reports it.
+    } finally {
+      timer.cancel()
+      this.abort()
+    }
   }
 
   /** Stops immediately, without further requests. */
@@ -335,6 +393,7 @@ export class Mirror {
       (topic === undefined || withheld.has(topic) ? repairs.errorOf(topic) : undefined)
     if (points.length > 0) link.committed(points)
     if (this.#upload.isReported) onEvent({ type: 'store-uploading', bytes: cut.bytes, bytesTotal: cut.bytes })
+    this.#recover('connection')
     this.#recover('disk')
     for (const failing of this.#failures.keys())
       if (failing.startsWith('topic ') && !damage.has(failing.slice('topic '.length))) this.#recover(failing)

@@ -1,6 +1,6 @@
 // The messages between the thread that opened a log and its store thread. The first call is `open`, and the last is `close`.
 
-import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
+import type { LinkPlace, StoreEvent, StoreRequest } from '@walrus-log/actors'
 import type { AnswerMessage, EncodedError, SettledSegment } from '@walrus-log/core'
 import type { StoreSettings } from '../settings.js'
 import type { StorePlace } from './store-note.js'
@@ -12,6 +12,7 @@ export interface StoreThreadData {
   directory: string
   fileSystem: string | undefined
   lockWaitMs: number
+  resumption?: StoreRequest['resumption']
   /** The broadcast channel on which cold reads report missing objects. */
   missingChannel: string
   /** Undefined for a read-only log. */
@@ -36,7 +37,7 @@ export interface StoreCalls {
   stored(topic: string | undefined): Promise<void>
   settled(topic: string, partition: number, baseOffsets: number[]): SettledSegment[]
   refresh(): Promise<void>
-  close(timeoutMs: number): Promise<void>
+  close(timeoutMs: number, isHandover: boolean): Promise<void>
 }
 
 export type StoreThreadMessage =

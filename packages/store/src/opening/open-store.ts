@@ -18,14 +18,14 @@ export const checkStoreOption = (store: unknown): void => void storeSettings(sto
 
 /** A simulation passes its own `starter`. */
 export async function openStore(request: StoreRequest, starter?: typeof startThread): Promise<OpenStore | undefined> {
-  const { store, directory, namespace, fileSystem, newLink, isScratch, lockWaitMs } = request
+  const { store, directory, namespace, fileSystem, newLink, isScratch, lockWaitMs, resumption } = request
   if (newLink === undefined ? !isScratch : store === undefined) return openLocal(request)
   const given = storeSettings(store)
   const settings = inNamespace(given, namespace)
   const place = placeOf(given, namespace)
   const missingChannel = `walrus-missing-${randomUUID()}`
   const thread = new StoreThread(
-    { settings, place, directory, fileSystem, lockWaitMs, missingChannel },
+    { settings, place, directory, fileSystem, lockWaitMs, resumption, missingChannel },
     request,
     starter,
   )
@@ -84,9 +84,10 @@ function storeOf(
     health: () => running(),
     refresh: async () => thread?.ask('refresh'),
     stats: () => ({ lagSeconds: 0, lagBytes: 0, ...thread?.lag, requests: requestCounts(requests) }),
-    async close(limitMs) {
+    async close(limitMs, isHandover = false) {
       try {
-        if (isWriting) await thread?.ask('close', limitMs)
+        // A successor need not wait for a thread that is being restarted.
+        if (isWriting && !(isHandover && thread?.isRestarting)) await thread?.ask('close', limitMs, isHandover)
       } finally {
         await Promise.all([thread?.stop(), cold.close()])
         stopServing()

@@ -17,7 +17,7 @@ import {
   type StoreThreadMessage,
 } from './messages.js'
 import { raiseRevision } from './store-note.js'
-import { abandonWriter, rejoin, takeOver } from './take-over.js'
+import { abandonWriter, rejoin, resume, type TakeOverOptions, takeOver } from './take-over.js'
 
 /** All that a store thread needs of its host. Simulations supply their own. */
 export interface StoreMachine {
@@ -33,7 +33,17 @@ export interface StoreMachine {
 
 /** The result has only `open` until that call has resolved. */
 export function storeCalls(data: StoreThreadData, machine: StoreMachine): Partial<StoreCalls> {
-  const { settings, place, directory, lockWaitMs, missingChannel, link: linkPlace, isRestart, signals } = data
+  const {
+    settings,
+    place,
+    directory,
+    lockWaitMs,
+    resumption,
+    missingChannel,
+    link: linkPlace,
+    isRestart,
+    signals,
+  } = data
   const { everyMs, graceMs, leaseMs } = settings
   const { store, clock, send } = machine
   const onEvent = (event: StoreEvent): void =>
@@ -73,7 +83,9 @@ export function storeCalls(data: StoreThreadData, machine: StoreMachine): Partia
       onCut: (hasDamage) => void Atomics.store(signals, DAMAGE_AT, Number(hasDamage)),
       onLag: ({ seconds, bytes }) => send(['lag', seconds, bytes]),
     })
-    const writer = await (isRestart ? rejoin : takeOver)({
+    const open = (options: TakeOverOptions) =>
+      isRestart ? rejoin(options) : resumption === undefined ? takeOver(options) : resume(options, resumption)
+    const writer = await open({
       fs,
       directory,
       store,
@@ -88,6 +100,7 @@ export function storeCalls(data: StoreThreadData, machine: StoreMachine): Partia
       if (systemErrorCode(error) === 'STORE_FENCED') mirror.writerHooks.onFenced(error)
       throw error
     })
+    if ('connect' in writer) send(['retry', encodeError(withCode(writer.error))])
     const missing = listen<string>(missingChannel, (key) => mirror.noteMissing(key))
     /** Drains pending reports of missing objects, because a call made after a failed read may arrive before the report of that read. */
     const takeMissing = (): void => {
@@ -97,7 +110,8 @@ export function storeCalls(data: StoreThreadData, machine: StoreMachine): Partia
     let isStarted = false
     return {
       start() {
-        mirror.start(writer)
+        if ('connect' in writer) void mirror.startLate(writer)
+        else mirror.start(writer)
         isStarted = true
       },
       stored(topic) {
@@ -105,7 +119,10 @@ export function storeCalls(data: StoreThreadData, machine: StoreMachine): Partia
         return mirror.stored(topic)
       },
       settled: (topic, partition, baseOffsets) => mirror.offloadable(topic, partition, baseOffsets),
-      close: (limitMs) => (isStarted ? mirror.close(limitMs) : abandonWriter(writer, clock)),
+      async close(limitMs, isHandover) {
+        if (isStarted) return isHandover ? mirror.handOver(limitMs) : mirror.close(limitMs)
+        if (!('connect' in writer)) return isHandover ? writer.abort() : abandonWriter(writer, clock)
+      },
     }
   }
 

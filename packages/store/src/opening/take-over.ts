@@ -5,7 +5,7 @@
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { StoreEvent } from '@walrus-log/actors'
+import type { StoreEvent, StoreRequest } from '@walrus-log/actors'
 import {
   assert,
   CONFIG_FILE,
@@ -23,10 +23,12 @@ import {
   replayWal,
   SHARED_FOLDER,
   STORE_NOTE,
+  systemErrorCode,
   WATERMARKS_FILE,
   WalrusError,
 } from '@walrus-log/core'
 import { CHECKS_PREFIX, requireAtomicWrites } from '../check-store.js'
+import type { LateWriter } from '../mirror/index.js'
 import { DAMAGED_KEY, revisionOf, settingsRevisionOf } from '../mirror/layout.js'
 import type { ObjectStore } from '../object-store.js'
 import {
@@ -79,9 +81,13 @@ export interface TakeOverOptions {
   onEvent(event: StoreEvent): void
 }
 
+type Resumption = NonNullable<StoreRequest['resumption']>
+
 const ASIDE_PREFIX = '.aside-'
 const POLL_MS = 1000
 const PROGRESS_MS = 1000
+/** How long a takeover on one host waits for the store. All its processes' appends wait meanwhile. */
+const RESUME_MS = 2000
 /** How often local work yields to the writer's timers. */
 const PAUSE_EVERY_MS = 200
 /** Keys that are allowed in a prefix without a log. */
@@ -94,6 +100,13 @@ export const takeOver = (options: TakeOverOptions): Promise<StoreWriter> => new 
 
 /** Replaces the writer of an open log, changing no file except the note. Throws `STORE_FENCED` if another host has taken over. */
 export const rejoin = (options: TakeOverOptions): Promise<StoreWriter> => new TakeOver(options).rejoin()
+
+/**
+ * Continues a log that this host has kept open, so its directory has caught up before and no power has failed since. Never takes the log from
+ * another host, and does not wait out an outage: in both cases it resolves to a `LateWriter`, and leaves the files as they are.
+ */
+export const resume = (options: TakeOverOptions, resumption: Resumption): Promise<StoreWriter | LateWriter> =>
+  new TakeOver(options).resume(resumption)
 
 /** Stops a writer that has committed no records. Releases the lease if the store responds quickly. */
 export async function abandonWriter(writer: StoreWriter, clock: StoreClock): Promise<void> {
@@ -108,6 +121,9 @@ const incomplete = (place: StorePlace, topics: readonly string[]): WalrusError =
     'SEGMENT_CORRUPT',
     `the last host of ${logUrl(place)} had damaged files in ${topics.join(', ')}, so these topics end earlier than the others; their later records are only on that host's disk`,
   )
+
+const unanswered = (place: StorePlace): WalrusError =>
+  new WalrusError('STORE_UNAVAILABLE', `${logUrl(place)} has not answered this process yet; this will be retried`)
 
 class TakeOver {
   readonly #options: TakeOverOptions
@@ -135,16 +151,55 @@ class TakeOver {
     }
   }
 
-  async rejoin(): Promise<StoreWriter> {
+  async resume({ isLastResort }: Resumption): Promise<StoreWriter | LateWriter> {
+    const { clock, directory, place } = this.#options
+    const note = this.#note
+    // The last owner ended during a restore, which only the store can finish.
+    if (note === undefined || note.restoring !== undefined || note.isStale) return this.run()
+    if (logUrl(note) !== logUrl(place)) {
+      const message = `the other processes mirror ${directory} to ${logUrl(note)}, not to ${logUrl(place)}; pass the same option store in all processes`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'store' })
+    }
+    let pending: Promise<StoreWriter> | undefined = this.rejoin(true)
+    const connect = (): Promise<StoreWriter> => {
+      const attempt = pending ?? this.rejoin(true)
+      pending = undefined
+      return attempt
+    }
+    let writer: StoreWriter
+    try {
+      writer = await new Promise((resolve, reject) => {
+        const timer = clock.after(RESUME_MS, () => reject(unanswered(place)))
+        pending!.then(resolve, reject).finally(() => timer.cancel())
+      })
+    } catch (error) {
+      // Any other failure, such as wrong credentials, may be this process's alone.
+      if (isLastResort || faultOf(error) === 'transient' || systemErrorCode(error) === 'STORE_FENCED')
+        return { error, connect }
+      throw error
+    }
+    try {
+      // A failed writer may have lost what the bucket has.
+      await this.#prepare(writer, 'resume')
+      return writer
+    } catch (error) {
+      writer.abort()
+      throw error
+    }
+  }
+
+  /** With `isNewProcess`, a prefix without this log is refused instead of counting as a fence, because the process's options may be wrong. */
+  async rejoin(isNewProcess = false): Promise<StoreWriter> {
     const { store, clock, directory, place } = this.#options
     const follower = new StoreFollower({ store, clock })
     await follower.poll()
+    if (isNewProcess) await this.#decide(follower)
     const { epoch } = follower.manifest
     const mayFence = (): boolean => follower.manifest.epoch === epoch
     const options = isOwnFence(this.#note, follower.manifest) && (await this.#announce(follower, 'resume'))
     const writer = options && (await StoreWriter.open(follower, { ...options, mayFence }))
     // The intervening fence may be our own, from an earlier attempt.
-    if (!writer && isOwnFence(this.#note, follower.manifest)) return this.rejoin()
+    if (!writer && isOwnFence(this.#note, follower.manifest)) return this.rejoin(isNewProcess)
     if (!writer) throw new WalrusError('STORE_FENCED', `${logUrl(place)} is no longer written from ${directory}`)
     const { ownerNext: owner, revision } = this.#note!
     this.#write({ ...place, epoch: writer.epoch, owner, revision })
@@ -265,7 +320,8 @@ class TakeOver {
 
   async #prepare(writer: StoreWriter, action: OpeningAction): Promise<void> {
     const { fs, directory, place, timeMs } = this.#options
-    const { ownerNext: owner, restoring, isStale, revision = 0 } = this.#note!
+    const { ownerNext, restoring, isStale, revision = 0 } = this.#note!
+    const owner = ownerNext ?? this.#note!.owner
     const current: StoreNote = { ...place, epoch: writer.epoch, owner, revision }
     // Compare revisions too: an outdated copy of the disk has the same fence, but would bring back old settings and deleted topics.
     const revisionStored = settingsRevisionOf(writer.manifest)

@@ -207,14 +207,14 @@ export class StoreWriter {
     })
   }
 
-  /** Completes pending commits, releases the lease, and writes a checkpoint. Waits through outages until `abort` is called. */
-  close(): Promise<void> {
+  /** Completes pending commits, releases the lease unless `keepsLease`, and writes a checkpoint. Waits through outages until `abort` is called. */
+  close(keepsLease = false): Promise<void> {
     this.#closing ??= this.#calls(() =>
       this.#maintenance(async () => {
         this.#session.signal.throwIfAborted()
         // Move the tails of open files too. Otherwise they would never be moved if each writer made only a few commits.
         await this.#session.attempt('move', () => this.#move(() => true))
-        await this.#commits(() => this.#put({ isClosing: true }))
+        await this.#commits(() => this.#put(keepsLease ? {} : { isClosing: true }))
         this.#release(this.#failed?.keys ?? [])
         await this.#collector.deleteDue()
         await this.#checkpoints.write(this.#collector.remaining())

@@ -1,11 +1,16 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import {
+  decodeWatermark,
   isWalrusError,
+  loadWatermarks,
+  NodeFileSystem,
   processWarning,
   STAGING_TOPIC,
   TIMER_MS_MAX,
   type TopicConfig,
   WalrusError,
+  watermarkKey,
+  watermarkPositions,
 } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import {
@@ -18,12 +23,13 @@ import {
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { clearInterval, performance, setInterval } from '../../runtime/timers.js'
+import type { TopicPlace } from '../client/place.js'
 import { CURSOR_TOPIC } from '../groups/coordinator/cursor-log.js'
 import { storeFencedError } from '../shared/errors.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { LinkPlace, LogNotice, OpenStore } from '../shared/store.js'
 import { hasLocalLimits } from '../shared/store-options.js'
-import { type LogLocation, openStore } from './store-opening.js'
+import { directoryOf, type LogLocation, openStore } from './store-opening.js'
 import { StoreWaits } from './store-waits.js'
 
 /** The default segment size with an object store. It is small because a new host must download the open segments before appending. */
@@ -34,6 +40,8 @@ const SCRATCH_RETENTION = { bytes: 1 }
 const CHECK_MS_MAX = 500
 /** The minimum time allowed for the last commit, so that it is attempted even if closing has used up the time limit. */
 const LAST_COMMIT_MS_MIN = 1000
+/** How long the owner of a shared log waits for the store before it leaves the files to its successor. All appends wait meanwhile. */
+const HANDOVER_MS = 1000
 
 /** Delivers notices to the store thread, and replays the open topics to its replacement after a restart. */
 class Notices {
@@ -70,6 +78,7 @@ export class HostStore {
   onSettled: () => void = () => {}
   /** The slots of the open partitions with `durability: 'store'`. */
   readonly awaiting = new Set<number>()
+  readonly #location: LogLocation
   readonly #memory: SharedMemory
   readonly #notices: Notices
   readonly #waits: StoreWaits
@@ -80,17 +89,19 @@ export class HostStore {
   #laggingSinceMs: number | undefined
   /** The number of changes that the log had when `beforeExit` last waited for a commit. */
   #changesAtExit = 0
+  #isHandover = false
 
-  private constructor(store: OpenStore, isScratch: boolean, memory: SharedMemory, notices: Notices) {
+  private constructor(store: OpenStore, location: LogLocation, memory: SharedMemory, notices: Notices) {
     this.store = store
-    this.isScratch = isScratch
+    this.isScratch = location.scratch !== undefined
+    this.#location = location
     this.#memory = memory
     this.#notices = notices
     this.#waits = new StoreWaits(store.url, store.timeoutMs)
     this.#checkMs = Math.ceil(Math.min(store.timeoutMs / 4, CHECK_MS_MAX))
     this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs).unref()
     Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, TIMER_MS_MAX))
-    Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(isScratch))
+    Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(this.isScratch))
     // Use compare-and-swap, because the store thread may already have been fenced.
     Atomics.compareExchange(memory.words, HEADER_STORE_AT, STORE_NONE, STORE_OPEN)
   }
@@ -108,7 +119,7 @@ export class HostStore {
         },
         onSettled: () => opened?.onSettled(),
       })
-      opened = store && new HostStore(store, location.scratch !== undefined, memory, notices)
+      opened = store && new HostStore(store, location, memory, notices)
       return opened
     } finally {
       if (opened === undefined) notices.close()
@@ -149,6 +160,26 @@ export class HostStore {
     })
   }
 
+  /**
+   * For a `'store'` topic that a shared log's new owner opens while the store fails. Confirms the records that the last owner has
+   * acknowledged, and returns true. Otherwise only a commit can tell which records are in the bucket.
+   */
+  maybeConfirmAcknowledged({ config, partitions }: TopicPlace): boolean {
+    if (config.durability !== 'store' || this.#location.options.owned?.resumption === undefined) return false
+    if (this.store.health().failure === undefined && !this.#memory.isFenced) return false
+    const file = loadWatermarks(new NodeFileSystem(), directoryOf(this.#location))
+    if (file === undefined) return false
+    const positions = watermarkPositions(file)
+    return partitions.every(({ partition, slot }) => {
+      const at = positions.get(watermarkKey(config.name, config.createdMs, partition))
+      const acknowledged = at === undefined ? undefined : decodeWatermark(file, at)
+      const shared = new SharedPartition(this.#memory, slot)
+      if (acknowledged === undefined || acknowledged.offset > shared.localOffset) return false
+      shared.moveStored(acknowledged)
+      return true
+    })
+  }
+
   /** Adds the store's last failure to a timeout error, which has no cause of its own. */
   #withCause(error: unknown): unknown {
     const { failure: cause } = this.store.health()
@@ -178,12 +209,20 @@ export class HostStore {
     this.#waits.beginClosing(performance.now())
   }
 
+  /** Another process of this host continues the log. So all waits end soon, and `close` keeps the lease and does not reject. */
+  beginHandover(): void {
+    this.#isHandover = true
+    this.#waits.setDeadline(performance.now() + HANDOVER_MS)
+  }
+
   /** Rejects unless everything is in the bucket. No append waits for the store afterwards. */
   async close(): Promise<void> {
     const { timeoutMs } = this.store
     try {
-      await this.store.close(Math.max(this.#waits.leftMs(performance.now()), Math.min(timeoutMs, LAST_COMMIT_MS_MIN)))
+      const leftMs = this.#waits.leftMs(performance.now())
+      await this.store.close(Math.max(leftMs, Math.min(timeoutMs, LAST_COMMIT_MS_MIN)), this.#isHandover)
     } catch (error) {
+      if (this.#isHandover) return
       if (!this.isScratch || !isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') throw this.#withCause(error)
       // Replace the store's own error, which advises keeping the directory. A scratch directory is about to be removed.
       throw this.#withCause(

@@ -221,6 +221,7 @@ export class Host implements LogHost, GroupHost {
       await store?.store.start()
       return new Host(directory, memory, options, lock, pool, places, startWriter, store, writer)
     } catch (error) {
+      if (options.owned?.resumption !== undefined) store?.beginHandover()
       await store?.close().catch(() => {})
       await writer?.stop().catch(() => {})
       lock?.release()
@@ -286,6 +287,11 @@ export class Host implements LogHost, GroupHost {
   beginClosing(): void {
     this.#schedule.stopDelivering()
     this.#store?.beginClosing()
+  }
+
+  /** Call it before closing a shared log's files that another process will open. */
+  beginHandover(): void {
+    this.#store?.beginHandover()
   }
 
   beforeExit(): void {
@@ -409,7 +415,8 @@ export class Host implements LogHost, GroupHost {
       // With `'store'` durability, the disk may have records that must stay invisible until they are in the bucket.
       announce: (place) => {
         this.#notifyOpened(place)
-        return this.#whenStored(place)
+        const isConfirmed = this.#store?.maybeConfirmAcknowledged(place)
+        return isConfirmed ? this.#partitions.acknowledgeStored(place.partitions) : this.#whenStored(place)
       },
       hasLost: async (place) =>
         !isCursors && ((await this.groups.isPastEnd(place)) || this.#watermarks.isPastEnd(config, endsOf(place))),
@@ -595,7 +602,8 @@ export class Host implements LogHost, GroupHost {
     const opened = await this.#producers.open(request)
     if (this.#partitions.hasEvicted) await this.#producers.recordEviction(this.groups, this.#services)
     const place = await this.placeOf(request.topic)
-    if (place === undefined) return opened
+    // The producers of other processes learn no sequences here, so they need not wait for the store.
+    if (place === undefined || request.name === FOREIGN_PRODUCERS) return opened
     const partitions =
       request.partition === null ? place.partitions : place.partitions.slice(request.partition, request.partition + 1)
     await this.#whenStored({ ...place, partitions }, waitsForever)

@@ -48,13 +48,14 @@ interface Writing {
 
 /** Opens the object store that is specified in the options, or in the directory's store note. */
 export async function openStore(location: LogLocation, writing?: Writing): Promise<OpenStore | undefined> {
-  const { store, namespace, fileSystem, onEvent } = location.options
+  const { store, namespace, fileSystem, onEvent, owned } = location.options
   return (await loadStore()).openStore({
     store,
     directory: directoryOf(location),
     namespace,
     isScratch: location.scratch !== undefined,
     lockWaitMs: writing?.lockWaitMs ?? 0,
+    resumption: owned?.resumption,
     fileSystem,
     newLink: writing?.newLink,
     onSettled: writing?.onSettled ?? (() => {}),

@@ -22,6 +22,7 @@ export class StoreWaits {
   #lag: Lag = { lagSeconds: 0, lagBytes: 0 }
   #progressMs = Number.NEGATIVE_INFINITY
   #closingMs: number | undefined
+  #deadlineMs = Number.POSITIVE_INFINITY
 
   constructor(url: string, timeoutMs: number) {
     this.#url = url
@@ -50,9 +51,14 @@ export class StoreWaits {
     this.#closingMs ??= nowMs
   }
 
+  /** Makes the log's close time out by then, even if the store makes progress. */
+  setDeadline(deadlineMs: number): void {
+    this.#deadlineMs = deadlineMs
+  }
+
   /** The time left before the log's close times out. */
   leftMs(nowMs: number): number {
-    return this.hasTimedOut ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
+    return this.hasTimedOut ? 0 : Math.min(this.#leftMs(this.#closingMs ?? nowMs, nowMs), this.#deadlineMs - nowMs)
   }
 
   /** Rejects the waits that have timed out. `hasAppends` says whether appends are waiting, since `lag` may be up to `everyMs` out of date. */

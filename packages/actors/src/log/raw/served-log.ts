@@ -14,6 +14,7 @@ import {
   systemErrorCode,
   type TopicConfig,
   type TopicRequest,
+  WalrusError,
 } from '@walrus-log/core'
 import { clearInterval, setInterval } from '../../runtime/timers.js'
 import { RawAppender } from '../append/raw-appender.js'
@@ -29,7 +30,7 @@ import type { LogEvent } from '../shared/events.js'
 import { loadFileSystem } from '../shared/file-system.js'
 import type { FilledLogOptions, OwnedFiles, StoreCredentials, StoreOptions } from '../shared/options.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
-import type { OwnerState, SharedLogData } from '../shared/sharing.js'
+import type { Mirroring, OwnerState, SharedLogData } from '../shared/sharing.js'
 import { EarlyThreads } from '../shared/thread-entries.js'
 import type { TransactionReply, TransactionRequest } from '../shared/transactions.js'
 import type { RawServices } from './raw-partition.js'
@@ -38,6 +39,7 @@ import { type ServedAppend, type ServedBatch, ServedTopic } from './served-topic
 
 export { canLoadParts } from '../../runtime/load-part.js'
 export { decodeRefusal } from '../lanes/outcome.js'
+export { STORE_FENCED } from './served-topic.js'
 export type { CoordinatorParts, ServedAppend, ServedBatch }
 
 /** A later topic with the same name has a different `createdMs`. */
@@ -78,11 +80,15 @@ export interface OwnedLog {
   /** Whether the cursor log exists. */
   hasCursors(): Promise<boolean>
   coordinatorParts(): Promise<CoordinatorParts>
-  /** Settles the batches in flight, closes the files, and releases the lock. */
-  close(): Promise<void>
+  /** Settles the batches in flight, closes the files, and releases the lock. Only the `isLast` process releases the store's lease. */
+  close(isLast: boolean): Promise<void>
 }
 
-export interface OwnerHooks extends OwnedFiles {
+export interface OwnerHooks extends Omit<OwnedFiles, 'resumption'> {
+  /** Undefined if no process has the log open, or only processes of version 1. */
+  mirroring: Mirroring | undefined
+  /** Whether this process has just failed to open the files, and no other has opened them since. */
+  isLastResort: boolean
   onEvent(event: LogEvent): void
   /** See `KafkaGroupsOptions.nativeMembers`. `createdMs` is undefined unless a client has used the topic. */
   members(name: GroupName, createdMs: number | undefined): ReturnType<KafkaGroupsOptions['nativeMembers']>
@@ -103,6 +109,7 @@ export class ServedLog implements OwnedLog {
   /** The topics whose failure has been reported since the last sweep. */
   readonly #reported = new Set<string>()
   readonly #sweep: NodeJS.Timeout
+  #isClosing = false
 
   private constructor(hosted: HostedLog, fs: FileSystem, hooks: OwnerHooks, topics: Map<string, ServedTopic>) {
     const { client } = hosted
@@ -119,6 +126,8 @@ export class ServedLog implements OwnedLog {
   /** A simulation passes its own `host`. */
   static async open(data: SharedLogData, hooks: OwnerHooks, host = hostInThreads): Promise<ServedLog> {
     const { root, options, credentialsChannel } = data
+    const { mirroring, isLastResort } = hooks
+    requireMirroring(mirroring, options)
     const topics = new Map<string, ServedTopic>()
     const onTopicChanged = (topic: string): void => {
       if (topics.get(topic)?.isDeleted) topics.delete(topic)
@@ -126,7 +135,8 @@ export class ServedLog implements OwnedLog {
     }
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
     const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
-    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed }
+    const resumption = mirroring === 'mirrored' ? { isLastResort } : undefined
+    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed, resumption }
     const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
     // The host's threads have loaded the same module, so this does not fail.
     return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
@@ -162,7 +172,10 @@ export class ServedLog implements OwnedLog {
     scheduledRecords: (query) => this.#host.scheduledRecords(query),
     transact: (request) => this.#host.transact(request),
     shortenCursors: (isLong) => this.#host.compactCursors(isLong),
-    stored: (waitsForever, changedTopic) => this.#host.stored(waitsForever, changedTopic ?? undefined),
+    stored: async (waitsForever, changedTopic) => {
+      if (this.#host.store === undefined) throw unmirroredOwnerError(process.pid)
+      await this.#host.stored(waitsForever, changedTopic ?? undefined)
+    },
   }
 
   state(): ReturnType<OwnedLog['state']> {
@@ -213,6 +226,7 @@ export class ServedLog implements OwnedLog {
     let topic = this.#topics.get(name)
     if (topic !== undefined && !topic.isDeleted) return topic
     topic = new ServedTopic(name, this.#services, this.#placeOf(name), {
+      isClosing: () => this.#isClosing,
       prepare: (place) => this.#host.recoverForeignProducers(place),
       onFailed: (error) => {
         if (!this.#reported.has(name))
@@ -232,10 +246,12 @@ export class ServedLog implements OwnedLog {
     return topic
   }
 
-  async close(): Promise<void> {
+  async close(isLast: boolean): Promise<void> {
     const { client, release } = this.#hosted
     const host = this.#host
     clearInterval(this.#sweep)
+    this.#isClosing = true
+    if (!isLast) host.beginHandover()
     host.beginClosing()
     await this.#services.appender.close()
     client.beginClosing()
@@ -250,6 +266,22 @@ export class ServedLog implements OwnedLog {
       await release()
     }
   }
+}
+
+const SAME_STORE_REMEDY = 'pass the same option store in all processes, and stop them all to add or remove it'
+
+export const unmirroredOwnerError = (pid: number): WalrusError =>
+  new WalrusError(
+    'INVALID_ARGUMENT',
+    `process ${pid} owns the shared log without a store, so nothing is mirrored; ${SAME_STORE_REMEDY}`,
+    { field: 'store' },
+  )
+
+/** Otherwise the mirror would start or stop at a takeover. */
+function requireMirroring(mirroring: Mirroring | undefined, { store }: FilledLogOptions): void {
+  if (mirroring === undefined || (mirroring === 'mirrored') === (store !== undefined)) return
+  const message = `the shared log is open ${store === undefined ? 'with' : 'without'} a store, so this process cannot open its files; ${SAME_STORE_REMEDY}`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'store' })
 }
 
 function hostInThreads(root: string, options: FilledLogOptions): Promise<HostedLog> {

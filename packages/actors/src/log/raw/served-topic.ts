@@ -21,7 +21,14 @@ import {
 import { after } from '../../runtime/timers.js'
 import type { TopicSlot } from '../client/calls.js'
 import type { TopicPlace } from '../client/place.js'
-import { encodeOwnerTimeout, encodeRefusal, isFenced, isOutOfSequence, mayBeStored } from '../lanes/outcome.js'
+import {
+  encodeOwnerTimeout,
+  encodeRefusal,
+  isFenced,
+  isOutOfSequence,
+  isUnstored,
+  mayBeStored,
+} from '../lanes/outcome.js'
 import type { ForeignProducer } from '../lanes/partition-lane.js'
 import type { PartitionEnds } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
@@ -46,6 +53,8 @@ interface TopicHooks {
   prepare(place: TopicPlace): Promise<void>
   /** Called when appends cannot be taken, for a reason that their producers are not told. */
   onFailed(error: Error): void
+  /** Whether the files are being closed. The next owner then continues the waits for the object store. */
+  isClosing(): boolean
 }
 
 interface Waiting extends ServedBatch {
@@ -64,6 +73,7 @@ const UNSETTLED_BYTES_MAX = 32 * 1024 * 1024
 /** The longest wait for a record. A reader that is still waiting asks again. */
 const WAIT_MS = 5000
 const DELETED = encodeRefusal('deleted')
+export const STORE_FENCED = encodeRefusal('store-fenced')
 /** The files are being closed or reopened, so the next owner decides. */
 const ENDED = [encodeRefusal('closed'), encodeRefusal('writer')]
 
@@ -179,7 +189,8 @@ export class ServedTopic {
 
   #refuseWaiting(error: Error): void {
     const refusal = refusalFor(error)
-    if (refusal === undefined && systemErrorCode(error) !== 'CLOSED') this.#hooks.onFailed(error)
+    if (refusal === undefined && systemErrorCode(error) !== 'CLOSED' && !this.#hooks.isClosing())
+      this.#hooks.onFailed(error)
     for (const { isResent, resolve, reject } of this.#waiting.splice(0)) {
       if (refusal === undefined) reject(notTaken())
       else resolve([reported(refusal, isResent)])
@@ -202,7 +213,7 @@ export class ServedTopic {
       const stored = (offset: number): ServedAppend =>
         partition.shared.isDeleted ? [DELETED] : [offset, this.ends(served.partition)]
       const settle = (outcome: number): void => {
-        if (ENDED.includes(outcome)) reject(notSettled())
+        if (ENDED.includes(outcome) || (isUnstored(outcome) && this.#hooks.isClosing())) reject(notSettled())
         // An earlier batch was refused or not taken. This one may follow once the client knows that.
         else if (isOutOfSequence(outcome) && producer.producerEpoch === 0 && !isFirst) reject(notTaken())
         else if (outcome < 0) resolve([reported(outcome, isResent), undefined, outcome])
@@ -243,7 +254,7 @@ function producerOf(batch: Uint8Array, isFirst: boolean): ForeignProducer {
 function refusalFor(error: Error): number | undefined {
   const code = systemErrorCode(error)
   if (code === 'UNKNOWN_TOPIC') return DELETED
-  if (code === 'STORE_FENCED') return encodeRefusal('store-fenced')
+  if (code === 'STORE_FENCED') return STORE_FENCED
   return ['DISK_FULL', 'ENOSPC', 'EDQUOT'].includes(code) ? encodeRefusal('open', { code: 'ENOSPC' }) : undefined
 }
 

@@ -218,6 +218,8 @@ export interface OwnedFiles {
   onTopicChanged(topic: string): void
   /** Called when background work that reports no event has failed. */
   onFailed(error: Error): void
+  /** Set if the host's processes have kept the log open with its store. */
+  resumption?: { isLastResort: boolean } | undefined
 }
 
 /** Accepts only a real `AbortSignal`, not an object that merely inherits its prototype. */

@@ -22,6 +22,9 @@ export interface SharedLogData {
   credentialsChannel: string | undefined
 }
 
+/** How the processes of a host have a shared log open: with the option `store`, or without it. */
+export type Mirroring = 'mirrored' | 'unmirrored'
+
 export interface OwnerState {
   /** Different for each time that a process opens the files. */
   term: string
@@ -57,6 +60,10 @@ export interface SharedCalls {
   prefer(isPreferred: boolean): Promise<void>
   /** See `ControlCalls.stored`. */
   stored(waitsForever: boolean, changedTopic?: string): Promise<void>
+  /** Like `stored`, but does not wait if this process has changed nothing and is not the owner. */
+  changesStored(): Promise<void>
+  /** From now on, no call waits for the store without a timeout. */
+  beginClosing(): Promise<void>
 }
 
 /** For a service that needs the open files, and so runs in the owner. */

@@ -53,6 +53,8 @@ export interface StoreRequest {
   isScratch: boolean
   /** The time left of the `lockWaitMs` option. It limits the wait for another host's lease. */
   lockWaitMs: number
+  /** Set if other processes of this host have kept the log open with its store. */
+  resumption?: Resumption | undefined
   /** The module that creates the user's custom file system, if any. */
   fileSystem: string | undefined
   /** Creates the link for a store thread. The link's first notices list the open topics. Undefined if the log is read-only. */
@@ -61,6 +63,16 @@ export interface StoreRequest {
   onSettled: () => void
   /** Never throws. */
   onEvent: (event: StoreEvent) => void
+}
+
+/**
+ * How the new owner of a shared log continues its mirror. It needs no working store, and never takes the log from another host.
+ *
+ * @internal
+ */
+export interface Resumption {
+  /** The other processes have had their turn, so even a store that refuses this process does not keep the files closed. */
+  isLastResort: boolean
 }
 
 /**
@@ -98,8 +110,10 @@ export interface OpenStore {
   /**
    * Makes the last commit, releases the lease, and ends the threads. Rejects if it cannot upload everything, and waits at most `timeoutMs`
    * without progress. Also called if opening the log fails, whether or not `start` was called.
+   *
+   * With `isHandover`, another process continues the log. The lease is then kept, and what is not uploaded after `timeoutMs` is left to it.
    */
-  close(timeoutMs: number): Promise<void>
+  close(timeoutMs: number, isHandover?: boolean): Promise<void>
 }
 
 /** @internal */

@@ -1,0 +1,132 @@
+import { unmirroredOwnerError } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { storeFencedError } from '@walrus-log/actors/internal/log/shared/errors.js'
+import type { OwnerState, SentEvent } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import { encodeError, systemErrorCode } from '@walrus-log/core'
+import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'
+import type { SharedMachine } from './shared-machine.js'
+
+/** How long a closing process waits for an owner that does not run. The lease then expires by itself. */
+const DEPART_MS = 2000
+
+/**
+ * One process's part in the mirror, which belongs to the host and outlives each owner. The process declares that it has the log open, so that
+ * the next owner continues the mirror and only the last one releases the lease. It waits for the store as a plain log's host does.
+ */
+export class HostMirror {
+  onEvent: (event: SentEvent) => void = () => {}
+  readonly #client: OwnerClient
+  readonly #machine: SharedMachine
+  /** Each gives a timeout to a call that waits without one. Undefined once the log is closing. */
+  #unlimited: Set<() => void> | undefined = new Set()
+  #term: string | undefined
+  /** The term that has reported `store-failed`, until `store-recovered`. */
+  #failedTerm: string | undefined
+  #hasLeft = false
+
+  constructor(client: OwnerClient, machine: SharedMachine) {
+    this.#client = client
+    this.#machine = machine
+  }
+
+  takeState({ term, pid, storeUrl, isFenced }: OwnerState): void {
+    const { election } = this.#client
+    election.isFenced ||= isFenced
+    if (election.mirroring !== 'mirrored') election.mirroring = storeUrl === undefined ? 'unmirrored' : 'mirrored'
+    // A fenced host has lost the log, so a process that opens it anew may restore it.
+    this.#machine.declare(election.isFenced || this.#hasLeft ? undefined : election.mirroring)
+    if (term === this.#term) return
+    this.#term = term
+    // Only an owner of version 1 opens a mirrored log without its store.
+    if (election.mirroring === 'mirrored' && storeUrl === undefined) {
+      this.#failedTerm = term
+      this.onEvent({ type: 'store-failed', error: encodeError(unmirroredOwnerError(pid)) })
+    } else if (this.#failedTerm !== undefined) this.#awaitRecovery()
+  }
+
+  takeEvents(events: readonly SentEvent[]): void {
+    for (const { type } of events) {
+      if (type === 'store-failed') this.#failedTerm = this.#term
+      else if (type === 'store-recovered') this.#failedTerm = undefined
+    }
+  }
+
+  /** An owner reports the end of its own failures only. */
+  #awaitRecovery(): void {
+    const term = this.#term
+    const onStored = (): void => {
+      if (this.#term !== term || this.#failedTerm === undefined || this.#failedTerm === term) return
+      this.#failedTerm = undefined
+      this.onEvent({ type: 'store-recovered' })
+    }
+    this.#client.link?.calls.ask(undefined, 'stored', true, null).then(onStored, () => {})
+  }
+
+  stored(waitsForever: boolean, changedTopic?: string): Promise<void> {
+    const unlimited = this.#unlimited
+    if (!waitsForever || unlimited === undefined) return this.#ask(false, changedTopic)
+    return new Promise((resolve, reject) => {
+      const limit = (): void => void this.#ask(false, changedTopic).then(resolve, reject)
+      unlimited.add(limit)
+      this.#ask(true, changedTopic)
+        .then(resolve, reject)
+        .finally(() => unlimited.delete(limit))
+    })
+  }
+
+  async #ask(waitsForever: boolean, changedTopic: string | undefined): Promise<void> {
+    const requireUnfenced = (): void => {
+      if (this.#client.election.isFenced) throw storeFencedError()
+    }
+    const options = waitsForever ? NO_TIMEOUT : { what: 'waiting for the object store' }
+    requireUnfenced()
+    await this.#client.repeat(
+      options,
+      async ({ calls, version, pid }) => {
+        // An owner of version 1 without a store would report success.
+        if (version < 2 && (await calls.ask(undefined, 'state')).storeUrl === undefined) throw unmirroredOwnerError(pid)
+        return calls.ask(undefined, 'stored', waitsForever, changedTopic ?? null)
+      },
+      requireUnfenced,
+    )
+  }
+
+  async changesStored(): Promise<void> {
+    const { election, hasChanged } = this.#client
+    if (election.mirroring === 'mirrored' && (hasChanged || election.link?.isOwn)) await this.stored(false)
+  }
+
+  beginClosing(): void {
+    for (const limit of this.#unlimited ?? []) limit()
+    this.#unlimited = undefined
+  }
+
+  /** Call it before the client closes. The owner still serves the other processes meanwhile. Rejects if changes may not be in the bucket. */
+  async leave(): Promise<void> {
+    try {
+      await this.changesStored()
+    } catch (error) {
+      // The declaration stays, so that a closing owner does not wait again in order to release the lease.
+      if (!['STORE_UNAVAILABLE', 'NO_QUORUM'].includes(systemErrorCode(error))) await this.#depart()
+      throw error
+    }
+    await this.#depart()
+  }
+
+  /** An owner that is closing does not answer. So if the last processes close at once, one of them takes over and releases the lease. */
+  async #depart(): Promise<void> {
+    const { election } = this.#client
+    if (election.mirroring !== 'mirrored') return
+    this.#hasLeft = true
+    this.#machine.declare(undefined)
+    const abort = (): void => {
+      if (election.failure !== undefined) throw election.failure
+    }
+    await this.#client
+      .repeat(
+        { what: 'closing the log', timeoutMs: DEPART_MS },
+        async ({ calls, version }) => (version < 2 ? undefined : calls.ask(undefined, 'depart')),
+        abort,
+      )
+      .catch(() => {})
+  }
+}
