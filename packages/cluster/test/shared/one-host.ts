@@ -74,6 +74,7 @@ export class OneHost {
   readonly #uninstall = installVirtualTime()
   readonly #hosts = new SimulatedHosts()
   readonly #consumers = new Set<string>()
+  readonly #declared = new Map<Thread, Parameters<SharedMachine['declare']>[0]>()
   #listener: { thread: Thread; accept(channel: Channel): void } | undefined
   #threads = 0
 
@@ -183,6 +184,9 @@ export class OneHost {
         this.#consumers.add(id)
       },
       consumers: () => [...this.#consumers],
+      declare: (mirroring) => void this.#declared.set(thread, mirroring),
+      isDeclared: (mirroring) =>
+        [...this.#declared].some(([{ isOver }, declared]) => !isOver && declared === mirroring),
       openLog: async (hooks) => {
         const data = {
           root: ROOT,
@@ -196,7 +200,10 @@ export class OneHost {
         this.isOpening = false
         return log
       },
-      close: () => void this.#consumers.delete(id),
+      close: () => {
+        this.#consumers.delete(id)
+        this.#declared.delete(thread)
+      },
     }
   }
 

@@ -259,13 +259,16 @@ export class SharedHost extends ForwardingHost {
     return this.#shared.stored(waitsForever, changedTopic)
   }
 
-  /** Only the owner needs to wait for the store. */
+  beginClosing(): void {
+    // The call fails only if the forwarding thread has ended.
+    if (this.memory.hasStore) this.#background.beginClosing().catch(() => {})
+  }
+
   beforeExit(): void {
-    const { storeUrl, handle } = this.#state!
-    if (storeUrl === undefined || handle === undefined || this.#hasStoredAtExit) return
+    if (!this.memory.hasStore || this.#hasStoredAtExit) return
     this.#hasStoredAtExit = true
-    this.stored(false).catch((error: Error) => {
-      const message = `the process is exiting with changes that may not be in ${storeUrl}: ${error.message}`
+    this.#shared.changesStored().catch((error: Error) => {
+      const message = `the process is exiting with changes that may not be in ${this.#state!.storeUrl ?? 'its store'}: ${error.message}`
       processWarning(message, 'WALRUS_NOT_STORED')
     })
   }
