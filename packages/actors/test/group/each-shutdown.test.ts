@@ -30,7 +30,11 @@ describe('closing the log', () => {
     withTestKit(async (kit) => {
       const { walrus } = kit
       const states = await walrus.entities(
-        defineJournaledActor({ initial: 0, apply: () => 0, commands: () => ({ update: () => kit.sleep(100) }) }),
+        defineJournaledActor<{ update(): Promise<void> }, number, number>({
+          initial: 0,
+          apply: () => 0,
+          commands: () => ({ update: () => kit.sleep(100) }),
+        }),
         { topic: 'states', partitions: 1 },
       )
       const jobs = await jobsOf(walrus)
@@ -100,7 +104,7 @@ describe('closing the log', () => {
 
   test.each(['log', 'entities'])('or the entities (%s) fails no attempt of a subscription', (what) =>
     withTestKit(async (kit) => {
-      const definition = defineJournaledActor({
+      const definition = defineJournaledActor<{ onRecords(): Promise<void> }, number, number>({
         initial: 0,
         apply: () => 0,
         commands: () => ({ onRecords: () => kit.sleep(100) }),
@@ -122,7 +126,7 @@ describe('closing the log', () => {
       const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
       onTestFinished(() => warnings.mockRestore())
       const ringsMs: number[] = []
-      const definition = defineJournaledActor({
+      const definition = defineJournaledActor<{ set(): void; ring(): Promise<void> }, number, number>({
         initial: 0,
         apply: () => 0,
         commands: (_context, { remind }) => ({
