@@ -194,7 +194,7 @@ export function withCode(error: unknown): unknown {
   if (isDiskFull(error)) {
     return new WalrusError(
       'DISK_FULL',
-      'the disk has no room for this call, and nothing was changed; trim a topic (which needs no space) or free some space, then call again',
+      'the disk has no room for this call, and nothing was changed; trim a topic or free some space, then call again. On a copy-on-write file system such as btrfs, even opening and trimming need room, so first delete another file or enlarge the disk',
       { cause: error },
     )
   }
