@@ -93,13 +93,15 @@ describe('closing the log', () => {
       new Promise((_resolve, reject) => {
         fail = reject
       })
-    const ended = expectRefusal(consumer.each(handle, { deadLetters: 'dead' }), 'CLOSED')
+    const retryMs = vi.fn(() => 0)
+    const ended = expectRefusal(consumer.each(handle, { retryMs }), 'CLOSED')
     while (fail === undefined) await sleep(1)
     const closing = walrus.close()
     fail(new Error('an actor has stopped'))
     await Promise.all([ended, closing])
     await attached.close()
-    expect(consumer.stats()).toMatchObject({ failed: 0, deadLetters: 0 })
+    expect(retryMs).not.toHaveBeenCalled()
+    expect(consumer.stats().failed).toBe(0)
   })
 
   test.each(['log', 'entities'])('or the entities (%s) fails no attempt of a subscription', (what) =>
