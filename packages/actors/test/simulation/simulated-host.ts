@@ -80,32 +80,42 @@ export class SimulatedHosts {
 
   constructor() {
     const releases = this.#releases
-    const { existsSync, openSync, statSync } = fs
+    const { closeSync, existsSync, openSync, statSync } = fs
     const { rename, rm, writeFile } = fs.promises
     const { prototype } = NodeFileSystem
     for (const name of FILE_CALLS) {
       const real = prototype[name]
       const call = (file: string, other: never): unknown => {
+        // A log syncs the parents of its directory.
+        if (name === 'syncDirectory' && (file === DISKS || file === path.dirname(DISKS))) return undefined
         const disk = this.#hostOf(file)?.fs
         return disk === undefined ? Reflect.apply(real, prototype, [file, other]) : disk[name](file, other)
       }
       releases.push(replace(prototype, name, call as never))
     }
-    /** The lock needs a real file, which is closed when the story ends. */
+    const locks = new Set<number>()
+    /** The lock needs a real file, which is closed when the story ends, if not before. */
     const openLock = (): number => {
       const file = path.join(os.tmpdir(), `walrus-lock-${process.pid}`)
       const descriptor = openSync(file, 'w+')
       fs.unlinkSync(file)
-      releases.push(() => fs.closeSync(descriptor))
+      locks.add(descriptor)
       return descriptor
     }
     class ClosedAtEnd extends threads.BroadcastChannel {
       constructor(name: string) {
         super(name)
-        if (/^walrus-(topics|large-batches)-/.test(name)) releases.push(() => this.close())
+        if (/^walrus-(topics|large-batches|cold|missing)-/.test(name)) releases.push(() => this.close())
       }
     }
     releases.push(
+      () => {
+        for (const descriptor of locks) closeSync(descriptor)
+      },
+      replace(fs, 'closeSync', (descriptor) => {
+        locks.delete(descriptor)
+        closeSync(descriptor)
+      }),
       replace(fs, 'existsSync', (file) => this.#hostOf(file)?.fs.exists(String(file)) ?? existsSync(file)),
       replace(fs, 'openSync', (file, ...rest) => (this.#hostOf(file) ? openLock() : openSync(file, ...rest))),
       // The lock looks up its directory's inode and owner.
@@ -131,20 +141,24 @@ export class SimulatedHosts {
     const { root, onEvent, recovery } = given
     this.#hosts.set(path.dirname(root), given)
     this.#bootMs = given.bootMs
+    return this.openMounted(root, { onEvent, recovery, store: 's3://simulated/log' })
+  }
+
+  /** Like `Walrus.open`, on a disk that has been mounted. */
+  async openMounted(root: string, given: OpenOptions): Promise<Walrus> {
     const options = checkOpenOptions({
-      onEvent,
-      recovery,
-      store: 's3://simulated/log',
+      ...given,
       writerThreadsMax: 1,
       laneBytesMax: 1024 * ARENA_CHUNK_BYTES,
       actors: { polling: false, memoryBytes: 1024 * ARENA_CHUNK_BYTES },
     })
     const { client, host, store } = await this.host(root, options)
     const system = hostActors(options, host, store)
-    return OpenWalrus.hosted({ client, host, system, store, fs: given.fs, fileSystem: undefined }) as unknown as Walrus
+    const { fs } = this.#hostOf(root)!
+    return OpenWalrus.hosted({ client, host, system, store, fs, fileSystem: undefined }) as unknown as Walrus
   }
 
-  /** Puts a disk without an object store at the parent of `root`. */
+  /** Puts a disk at the parent of `root`. A log there can have a store only if the caller replaces `simulatedStore`. */
   mount(root: string, disk: FileSystem): void {
     this.#hosts.set(path.dirname(root), { fs: disk } as SimulatedHostOptions)
   }

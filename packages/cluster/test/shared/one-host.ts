@@ -1,57 +1,35 @@
-// The processes of a shared log on one simulated host. The election, the owner, its host and segment writer, and each client are the
-// production code. The locks, the socket, the disk and the threads are simulated.
+// The processes of a shared log on one simulated host. The election, the owner, its host, segment writer and mirror, and each client are the
+// production code. The locks, the socket, the disk, the bucket and the threads are simulated.
 
 import path from 'node:path'
-import type { Walrus, WalrusEvent } from '@walrus-log/actors'
+import type { OpenOptions, Walrus, WalrusEvent } from '@walrus-log/actors'
 import { SharedHost } from '@walrus-log/actors/internal/log/host/shared-host.js'
 import { ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import { checkOpenOptions } from '@walrus-log/actors/internal/walrus/open-options.js'
 import { WalrusError } from '@walrus-log/core'
-import { decodeMessage, encodeMessage } from '#cluster/net/wire/binary-protocol.js'
 import { sharedDestination } from '#cluster/shared/shared-destination.js'
 import type { Channel, SharedMachine } from '#cluster/shared/shared-machine.js'
-import { ForwardedLog, type SimulatedThread } from '../../../actors/test/simulation/forwarded-log.js'
+import { ForwardedLog } from '../../../actors/test/simulation/forwarded-log.js'
 import { DISKS, SimulatedHosts } from '../../../actors/test/simulation/simulated-host.js'
-import { installVirtualTime, switchTo, waitWhile } from '../../../actors/test/simulation/virtual-time.js'
+import { installVirtualTime, switchTo } from '../../../actors/test/simulation/virtual-time.js'
 import type { Random } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { type Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { ticks } from '../world/program.js'
+import { type Ailment, ailingDisk, systemError } from './simulation/ailments.js'
+import { SimulatedStores } from './simulation/simulated-stores.js'
+import { socketPair } from './simulation/sockets.js'
+import { Thread } from './simulation/thread.js'
 // These are imported on first use. Load them now, so that the imports do not wait for the real disk.
 import '@walrus-log/actors/internal/log/host/host-transactions.js'
 import '@walrus-log/actors/internal/log/transaction/transaction-client.js'
 
 const ROOT = path.join(DISKS, 'host', 'data')
+export const DIRECTORY = path.join(ROOT, 'default')
 const LANE_BYTES_MAX = 64 * 1024 * 1024
+/** How often the owner looks at its files in the folder `.shared`. */
+const CHECK_MS = 1000
 export const TIMEOUT_MS = 8000
-
-/** A thread. The owner's writer, sync loop and reader pool run as events of its forwarding thread. */
-class Thread implements Owner, SimulatedThread {
-  readonly host = 1
-  isOver = false
-  isStopped = false
-  /** The events that came due while it was stopped. */
-  readonly postponed: (() => void)[] = []
-  readonly atEnd = new Set<() => void>()
-  readonly machine
-  readonly #posted: (() => void)[] = []
-
-  constructor(clock: VirtualClock, random: Random) {
-    const after = (ms: number, action: () => void) => clock.afterFor(this, ms, action)
-    this.machine = { nowMs: clock.nowMs, dateMs: clock.dateMs, random, after, waitWhile }
-  }
-
-  readonly post = (action: () => void): void => {
-    this.#posted.push(action)
-    this.machine.after(this.machine.random() / 4, () => this.#posted.shift()!())
-  }
-
-  readonly end = (): void => {
-    this.isOver = true
-    for (const release of [...this.atEnd]) release()
-    this.atEnd.clear()
-  }
-}
 
 export interface Sharer {
   readonly pid: number
@@ -59,6 +37,7 @@ export interface Sharer {
   forwarder: Thread
   readonly log: ForwardedLog
   readonly events: WalrusEvent[]
+  ailment: Ailment | undefined
 }
 
 export class OneHost {
@@ -70,28 +49,54 @@ export class OneHost {
   terms = 0
   /** Whether the owner has yet to open the files. */
   isOpening = false
+  /** Whether the owner has begun to close the files. */
+  isClosing = false
+  /** Receives the events of all processes. */
+  onEvent: (event: WalrusEvent, sharer: Sharer) => void = () => {}
+  readonly stores: SimulatedStores
   readonly #random: Random
+  readonly #options: OpenOptions
   readonly #uninstall = installVirtualTime()
   readonly #hosts = new SimulatedHosts()
   readonly #consumers = new Set<string>()
   readonly #declared = new Map<Thread, Parameters<SharedMachine['declare']>[0]>()
-  #listener: { thread: Thread; accept(channel: Channel): void } | undefined
+  #listener: { thread: Thread; accept(channel: Channel): void; hasKnocked: boolean } | undefined
   #threads = 0
+  /** The thread whose event is being handled. */
+  #running: Thread | undefined
 
-  constructor(random: Random) {
+  /** All processes open the log with `options`. */
+  constructor(random: Random, options: OpenOptions = {}) {
     this.#random = random
+    this.#options = options
     this.clock.startDateMs = Date.UTC(2030, 0)
     this.disk = new SimulatedDisk(random)
     this.disk.makeDirectory(ROOT)
-    this.#hosts.mount(ROOT, this.disk)
+    this.stores = new SimulatedStores(this.clock, random, this.#hosts, () => this.#running!)
+    const ailment = () => this.sharers.find((one) => [one.main, one.forwarder].includes(this.#running!))?.ailment
+    this.stores.mount(ROOT, ailingDisk(this.disk, ailment))
+  }
+
+  /** Opens a plain log in a process of another host. It ends when its thread does. */
+  openElsewhere(name: string, options: OpenOptions): { thread: Thread; opened: Promise<Walrus> } {
+    const root = path.join(DISKS, name, 'data')
+    const disk = new SimulatedDisk(this.#random)
+    disk.makeDirectory(root)
+    this.stores.mount(root, disk)
+    const thread = new Thread(this.clock, this.#random)
+    const opened = new Promise<Walrus>((resolve) => thread.post(() => resolve(this.#hosts.openMounted(root, options))))
+    return { thread, opened }
   }
 
   /** Starts a process, which calls `run` once it has opened the log. */
   start(run: (walrus: Walrus, sharer: Sharer) => Promise<void>): Promise<void> {
     const main = new Thread(this.clock, this.#random)
     const sharer = { pid: this.sharers.length + 1, main, events: [] as WalrusEvent[] } as Sharer
-    const onEvent = (event: WalrusEvent): void => void sharer.events.push(event)
-    const options = checkOpenOptions({ onEvent, writerThreadsMax: 1, laneBytesMax: LANE_BYTES_MAX })
+    const onEvent = (event: WalrusEvent): void => {
+      sharer.events.push(event)
+      this.onEvent(event, sharer)
+    }
+    const options = checkOpenOptions({ ...this.#options, onEvent, writerThreadsMax: 1, laneBytesMax: LANE_BYTES_MAX })
     let host!: SharedHost
     switchTo(main.machine)
     const log = new ForwardedLog({
@@ -100,7 +105,7 @@ export class OneHost {
       onShares() {},
       onReleased() {},
       makeHost(given) {
-        host = new SharedHost({ ...given, name: path.join(ROOT, 'default'), onEvent }, options)
+        host = new SharedHost({ ...given, name: DIRECTORY, onEvent }, options)
         return host
       },
       startForwarder: () => {
@@ -132,13 +137,18 @@ export class OneHost {
 
   /** Like SIGSTOP, or a blocked event loop. */
   freeze(threads: Thread[], ms: number): void {
-    for (const thread of threads) {
-      if (thread.isStopped) continue
-      thread.isStopped = true
-      this.clock.after(ms, () => {
+    this.clock.after(ms, this.suspend(threads))
+  }
+
+  /** Freezes the threads until the returned function is called. */
+  suspend(threads: Thread[]): () => void {
+    const running = threads.filter(({ isStopped }) => !isStopped)
+    for (const thread of running) thread.isStopped = true
+    return () => {
+      for (const thread of running) {
         thread.isStopped = false
         for (const action of thread.postponed.splice(0)) thread.machine.after(0, action)
-      })
+      }
     }
   }
 
@@ -154,39 +164,62 @@ export class OneHost {
       hasRun = true
     })
     const soon = () => new Promise<void>((resolve) => thread.post(resolve))
+    const takeDescriptor = (): void => {
+      if (sharer.ailment === 'EMFILE') throw systemError('EMFILE', DIRECTORY)
+    }
     return {
       ...thread.machine,
       pid: sharer.pid,
       process: id,
+      canOwn: () => sharer.ailment !== 'EMFILE',
       own: () => {
+        takeDescriptor()
         if (this.owner !== undefined || !hasRun || thread.isOver) throw new WalrusError('LOCKED', 'it has an owner')
         Object.assign(this, { owner: sharer, terms: this.terms + 1, isOpening: true })
-        return { release: untilEnd(() => Object.assign(this, { owner: undefined, isOpening: false })) }
+        return {
+          release: untilEnd(() => Object.assign(this, { owner: undefined, isOpening: false, isClosing: false })),
+        }
       },
       ownerPid: () => this.owner?.pid ?? 0,
-      listen: async (accept) => {
+      listen: async (accept, _onLost, onTrouble) => {
         await soon()
-        this.#listener = { thread, accept }
+        takeDescriptor()
+        const listener = { thread, accept, hasKnocked: false }
+        const check = (): void => {
+          if (this.#listener !== listener) return
+          if (sharer.ailment === 'EMFILE') onTrouble(systemError('EMFILE', DIRECTORY), listener.hasKnocked)
+          listener.hasKnocked = false
+          thread.machine.after(CHECK_MS, check)
+        }
+        this.#listener = listener
+        thread.machine.after(CHECK_MS, check)
         return untilEnd(() => {
           this.#listener = undefined
         })
       },
-      connect: async () => {
+      connect: async (knocks) => {
         await soon()
+        takeDescriptor()
         const listener = this.#listener
         if (listener === undefined) return undefined
-        const [client, server] = this.#connection(thread, listener.thread)
-        listener.thread.post(() => (this.#listener === listener ? listener.accept(server) : server.close()))
+        listener.hasKnocked ||= knocks
+        const [client, server] = socketPair(this.#random, thread, listener.thread)
+        listener.thread.post(() =>
+          this.#listener === listener && this.owner?.ailment !== 'EMFILE' ? listener.accept(server) : server.close(),
+        )
         return client
       },
       register: () => {
         if (!this.#consumers.has(id)) untilEnd(() => this.#consumers.delete(id))
         this.#consumers.add(id)
       },
-      consumers: () => [...this.#consumers],
       declare: (mirroring) => void this.#declared.set(thread, mirroring),
       isDeclared: (mirroring) =>
         [...this.#declared].some(([{ isOver }, declared]) => !isOver && declared === mirroring),
+      consumers: () => {
+        takeDescriptor()
+        return [...this.#consumers]
+      },
       openLog: async (hooks) => {
         const data = {
           root: ROOT,
@@ -198,6 +231,11 @@ export class OneHost {
         }
         const log = await ServedLog.open(data, hooks, this.#hosts.host)
         this.isOpening = false
+        const close = log.close.bind(log)
+        log.close = (...args) => {
+          this.isClosing = true
+          return close(...args)
+        }
         return log
       },
       close: () => {
@@ -205,49 +243,6 @@ export class OneHost {
         this.#declared.delete(thread)
       },
     }
-  }
-
-  /** When an end closes, the other still receives some of what it had sent, as from a socket's buffer. */
-  #connection(...threads: [Thread, Thread]): Channel[] {
-    const inboxes: (Buffer | 'end')[][] = [[], []]
-    const listeners: (Parameters<Channel['listen']> | undefined)[] = []
-    const isClosed = [false, false]
-    const deliver = (to: number): void => {
-      // Now and then the receiver is slow, so that much is in flight when a process dies.
-      const delayMs = this.#random() < 0.02 ? 50 * this.#random() : this.#random() / 2
-      threads[to].machine.after(delayMs, () => {
-        if (listeners[to] === undefined && !isClosed[to]) return deliver(to)
-        const frame = inboxes[to].shift()
-        if (frame === undefined || isClosed[to]) return
-        if (frame === 'end') ends[to].close()
-        else listeners[to]![0](decodeMessage(frame.subarray(4)))
-      })
-    }
-    const ends = threads.map((thread, own): Channel => {
-      const other = 1 - own
-      const close = (): void => {
-        if (isClosed[own]) return
-        isClosed[own] = true
-        thread.atEnd.delete(close)
-        inboxes[other].splice(Math.floor(this.#random() * (inboxes[other].length + 1)), Infinity, 'end')
-        deliver(other)
-        thread.post(() => listeners[own]?.[1]())
-      }
-      thread.atEnd.add(close)
-      return {
-        send(message) {
-          if (isClosed[own]) return
-          inboxes[other].push(encodeMessage(message))
-          deliver(other)
-        },
-        listen(...given) {
-          listeners[own] = given
-        },
-        queuedBytes: 0,
-        close,
-      }
-    })
-    return ends
   }
 
   /** Advances time by `ms`, or until the condition holds after an event. Returns whether it does. */
@@ -267,6 +262,7 @@ export class OneHost {
         thread.postponed.push(() => event.action?.())
         continue
       }
+      this.#running = thread
       switchTo(thread?.machine)
       event.action()
       await ticks()
@@ -290,6 +286,7 @@ export class OneHost {
       for (const action of due.splice(0)) action()
     }
     await ticks()
+    this.stores.release()
     this.#hosts.release()
     this.#uninstall()
   }

@@ -1,11 +1,9 @@
 import { expect, test } from 'vitest'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
-import { tellSharedStory } from './shared-story.js'
+import { FAULT_NAMES, SEEDS_PER_ROUND as SEEDS, tellSharedStory } from './shared-story.js'
 
-const SEEDS = 12
-
-test('a shared log loses, doubles and reorders nothing while its owners are killed, frozen and closed', async () => {
-  const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'shared/simulation' }, tellSharedStory)
+test('a shared log loses, doubles and reorders nothing through takeovers, pauses, unwell owners and losses', async () => {
+  const { failed, counts } = await runSeeds({ from: 0, seeds: SEEDS, only: 'shared/simulation' }, tellSharedStory)
   expect(failed).toEqual([])
-  if (hasEnoughSeeds(counts, SEEDS)) expect(counts.faults.get('(before the files were open)')).toBeGreaterThan(0)
+  if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(FAULT_NAMES))
 })

@@ -1,0 +1,289 @@
+// The workload. Each process runs all of it, and starts again whatever fails.
+
+import type { Consumer, Entities, Producer, Topic, Walrus } from '@walrus-log/actors'
+import { systemErrorCode } from '@walrus-log/core'
+import { below } from '../../../../core/test/support/random.js'
+import type { Sharer } from '../one-host.js'
+import { nameOf, type Sent, type StoredRecord } from './ledger.js'
+import type { Worker } from './rules/repeats.js'
+import type { Scene } from './scene.js'
+import { COUNTER_KEYS, type Counter, openCounters, openTopics, type Topics } from './topics.js'
+
+/** The longest pauses of an activity. It hurries only around a fault, because idle time costs little to simulate. */
+const PAUSE_MS_HURRIED = 200
+const PAUSE_MS = 4000
+const RETRY_MS = 200
+/** Longer than most faults. */
+const LONG_JOB_MS = 15_000
+/** After these errors, a call may still take effect. */
+const IN_DOUBT = ['UNKNOWN_OUTCOME', 'ASK_TIMEOUT', 'ACTOR_FAILED', 'LOG_DIVERGED']
+
+export interface Opened {
+  walrus: Walrus
+  topics: Topics
+  counters: Entities<Counter>
+}
+
+export class Application {
+  readonly sharer: Sharer
+  /** What its reader of `events` has received, without the records that it was told to forget. */
+  followed: StoredRecord[] = []
+  /** By activity: when its last successful step began. */
+  readonly progressMs = new Map<string, number>()
+  isClosing = false
+  /** Whether every call that changes the log has ended, after `stop` or `close`. */
+  isIdle = false
+  #opened: Opened | undefined
+  readonly #scene: Scene
+  readonly #wakes = new Set<() => void>()
+  #hurriesUntilMs = 0
+  #isStopping = false
+
+  constructor(scene: Scene) {
+    this.#scene = scene
+    const startMs = scene.nowMs
+    const ran = scene.host.start((walrus) => this.#run(walrus))
+    this.sharer = scene.host.sharers.at(-1)!
+    ran.catch((error) => {
+      this.#failed('opening', error, startMs)
+      this.kill()
+    })
+  }
+
+  get isOver(): boolean {
+    return this.sharer.main.isOver
+  }
+
+  /** The activities that have completed no step since `ms`. */
+  stalledSince(ms: number): string[] {
+    if (this.#opened === undefined) return ['opening']
+    return [...this.progressMs].flatMap(([activity, progressMs]) => (progressMs < ms ? activity : []))
+  }
+
+  /** Calls `use` in the main thread. */
+  run<Result>(use: (opened: Opened) => Promise<Result>): Promise<Result> {
+    return new Promise((resolve) => this.sharer.main.post(() => resolve(use(this.#opened!))))
+  }
+
+  hurry(ms: number): void {
+    this.#hurriesUntilMs = this.#scene.nowMs + ms
+    for (const wake of [...this.#wakes]) wake()
+  }
+
+  /** Begins no more changes. The consumers go on. */
+  stop(): void {
+    this.#isStopping = true
+    this.hurry(Number.POSITIVE_INFINITY)
+  }
+
+  /** Stops, closes the log and exits. */
+  close(): void {
+    this.isClosing = true
+    this.stop()
+  }
+
+  kill(): void {
+    this.#scene.host.kill(this.sharer)
+  }
+
+  async #run(walrus: Walrus): Promise<void> {
+    const { ledger, setup } = this.#scene
+    const [topics, counters] = await Promise.all([openTopics(walrus, setup === 'mirror'), openCounters(walrus)])
+    this.#opened = { walrus, topics, counters }
+    this.#consume(topics)
+    await Promise.all(this.#produce(this.#opened))
+    this.isIdle = true
+    if (!this.isClosing) return
+    const startMs = this.#scene.nowMs
+    await walrus.close().then(
+      () => ledger.storedMs.push(startMs),
+      (error) => this.#failed('close', error, startMs),
+    )
+    this.#scene.say(`process ${this.sharer.pid} has closed the log`)
+    this.kill()
+  }
+
+  #produce({ walrus, topics, counters }: Opened): Promise<void>[] {
+    const { random, ledger, setup } = this.#scene
+    const { events, named, left, right, jobs, recent, safe } = topics
+    // Each record is a batch of its own, and a long burst has more of them than a producer table remembers.
+    const burst = (topic: Sent['topic'], producer: Producer<string>, next: () => string, length: number) =>
+      allSettled(
+        Array.from({ length }, next).map((value) =>
+          this.#send([topic], value, async () => (await producer.appendBatch([value]))[0]),
+        ),
+      )
+    const length = (): number => (random() < 0.2 ? 24 : 2)
+    const [unnamed, trimmed] = [events.producer(), recent.producer()]
+    let idempotent: Producer<string> | undefined
+    const activities: Record<string, (next: () => string) => Promise<unknown>> = {
+      events: (next) => burst('events', unnamed, next, length()),
+      recent: (next) => burst('recent', trimmed, next, 3),
+      safe: (next, value = next()) => this.#send(['safe'], value, () => safe.append(value)),
+      named: async (next) => {
+        try {
+          idempotent ??= named.producer({ producerId: `process ${this.sharer.pid}` })
+          await idempotent.ready()
+          await burst('named', idempotent, next, length())
+          await idempotent.flush()
+        } catch (error) {
+          await idempotent?.close().catch(() => {})
+          idempotent = undefined
+          throw error
+        }
+      },
+      transaction: (next, value = next()) =>
+        this.#send(['left', 'right'], value, () =>
+          walrus.transaction((transaction) => {
+            for (const topic of [left, right]) transaction.append(topic, value)
+          }),
+        ),
+      schedule: (next, value = next()) =>
+        this.#send(['jobs'], value, async () => void (await jobs.schedule(value, { afterMs: 50, key: value }))),
+      ask: (next, value = next()) =>
+        this.#send(['counters'], value, () =>
+          counters.get(COUNTER_KEYS[below(random, COUNTER_KEYS.length)]).ask.add(value),
+        ),
+    }
+    if (setup === 'mirror')
+      activities['stored'] = async () => {
+        const startMs = this.#scene.nowMs
+        await walrus.stored()
+        ledger.storedMs.push(startMs)
+      }
+    return Object.entries(activities).map(([activity, step]) => this.#repeat(activity, step))
+  }
+
+  async #repeat(activity: string, step: (next: () => string) => Promise<unknown>): Promise<void> {
+    let count = 0
+    this.progressMs.set(activity, -1)
+    for (; !this.#isStopping; await this.#rest()) {
+      const startMs = this.#scene.nowMs
+      try {
+        await step(() => `${this.sharer.pid}.${count++}`)
+        this.progressMs.set(activity, startMs)
+      } catch (error) {
+        this.#failed(activity, error, startMs)
+      }
+    }
+  }
+
+  /** Makes a call that stores `value`, and enters its outcome in the ledger. */
+  async #send(topics: Sent['topic'][], value: string, call: () => Promise<unknown>): Promise<void> {
+    const scene = this.#scene
+    const entries = topics.map(
+      (topic): Sent => ({ topic, value, sentMs: scene.nowMs, outcome: 'unknown', settledMs: Number.POSITIVE_INFINITY }),
+    )
+    const settle = (outcome: Sent['outcome'], result?: unknown): void => {
+      if (!this.isOver) for (const sent of entries) Object.assign(sent, { outcome, result, settledMs: scene.nowMs })
+    }
+    for (const sent of entries) scene.ledger.sent.push(sent)
+    try {
+      settle('acknowledged', await call())
+    } catch (error) {
+      if (!IN_DOUBT.includes(systemErrorCode(error))) settle('refused')
+      throw error
+    }
+  }
+
+  #consume({ events, derived, jobs, recent }: Topics): void {
+    const scene = this.#scene
+    const { random, ledger } = scene
+    const member = (
+      topic: Topic<string>,
+      group: string,
+      use: (consumer: Consumer<string>, began: () => void) => Promise<unknown>,
+    ): void =>
+      void this.#keep(group, async (began) => {
+        const consumer = topic.consumer(group)
+        await use(consumer, began).finally(() => consumer.close().catch(() => {}))
+      })
+    member(events, 'stage', (stage) =>
+      stage.transform(({ value }, transaction) => void transaction.append(derived, value)),
+    )
+    member(jobs, 'workers', (consumer) => {
+      const worker = { sharer: this.sharer, hasFailed: false }
+      return consumer
+        .each((record) => this.#work(nameOf(record), worker), { parallel: 16 })
+        .catch((error) => {
+          worker.hasFailed = true
+          throw error
+        })
+    })
+    for (const [topic, group] of [
+      [events, 'billing'],
+      [recent, 'tail'],
+    ] as const)
+      member(topic, group, async (consumer, began) => {
+        for (;;) {
+          const records = await consumer.read({ wait: true })
+          began()
+          for (const record of records) ledger.handled[group].add(nameOf(record))
+          await this.#sleep(40 * random())
+          await consumer.commit()
+        }
+      })
+    void this.#keep('follower', async () => {
+      this.followed = []
+      for await (const batch of events.read({ follow: true }))
+        for (const { partition, offset, value } of batch) this.followed.push({ partition, offset, value })
+    })
+  }
+
+  async #work(job: string, worker: Worker): Promise<void> {
+    const scene = this.#scene
+    scene.check(() => scene.repeats.started(job, worker))
+    const untilMs = scene.nowMs + (scene.random() < 0.15 ? LONG_JOB_MS : 0)
+    // A long job ends early once the application stops.
+    while (scene.nowMs < untilMs && !this.#isStopping) await this.#sleep(500)
+    scene.ledger.handled.workers.add(job)
+  }
+
+  /** Restarts a reader whenever it fails. An error is judged as of the reader's last call of `began`, or else as of its arrival. */
+  async #keep(activity: string, run: (began: () => void) => Promise<void>): Promise<void> {
+    for (; !this.isClosing; await this.#sleep(RETRY_MS)) {
+      let startMs: number | undefined
+      try {
+        await run(() => {
+          startMs = this.#scene.nowMs
+        })
+        throw new Error('it has ended')
+      } catch (error) {
+        if (!this.isClosing) this.#failed(activity, error, startMs ?? this.#scene.nowMs)
+      }
+    }
+  }
+
+  #failed(activity: string, error: unknown, startMs: number): void {
+    if (this.isOver) return
+    const what = `${activity} has failed in process ${this.sharer.pid}`
+    this.#scene.say(`  ${what}: ${error}`)
+    this.#scene.check(() => this.#scene.excuses.require(what, error, this.sharer, startMs))
+    if (systemErrorCode(error) === 'STORE_FENCED') this.close()
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.sharer.main.machine.after(ms, resolve))
+  }
+
+  /** The pause between two steps, which `hurry` shortens. */
+  #rest(): Promise<void> {
+    const { random, nowMs } = this.#scene
+    if (nowMs < this.#hurriesUntilMs) return this.#sleep(PAUSE_MS_HURRIED * random())
+    return new Promise((resolve) => {
+      const end = (): void => {
+        this.#wakes.delete(wake)
+        resolve()
+      }
+      const wake = (): void => void this.#sleep(PAUSE_MS_HURRIED * random()).then(end)
+      this.#wakes.add(wake)
+      void this.#sleep(PAUSE_MS * random()).then(end)
+    })
+  }
+}
+
+/** Like `Promise.all`, but rejects only once all have settled. */
+async function allSettled(calls: Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(calls)
+  await Promise.all(calls)
+}
