@@ -9,6 +9,13 @@ import { defineActor } from 'walrus-log'
  * @typedef {{ show(places: Place[]): void, address(): string }} Page
  */
 
+const HEADERS = {
+  'content-type': 'text/event-stream',
+  // Otherwise Express's compression() and nginx hold the events back.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+}
+
 export default defineActor(
   /** @param {import('walrus-log').ActorContext<Page, { port: number }>} context */
   ({ args: { port } }) => {
@@ -21,7 +28,7 @@ export default defineActor(
         response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(html)
         return
       }
-      response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-cache' })
+      response.writeHead(200, HEADERS)
       if (last !== '') response.write(last)
       readers.add(response)
       response.on('close', () => readers.delete(response))

@@ -3,6 +3,12 @@ import { isWalrusError } from 'walrus-log'
 
 /** A position that the log can no longer continue from, or that is malformed. */
 const UNUSABLE = ['LOG_DIVERGED', 'OFFSET_OUT_OF_RANGE', 'INVALID_ARGUMENT']
+const HEADERS = {
+  'content-type': 'text/event-stream',
+  // Otherwise Express's compression() and nginx hold the events back.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+}
 
 /**
  * Sends the topic's new records as server-sent events.
@@ -16,8 +22,10 @@ export async function sendFeed(topic, request, response) {
   const gone = new AbortController()
   const { signal } = gone
   response.on('close', () => gone.abort())
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' }).flushHeaders()
-  const positions = request.headers['last-event-id']?.toString().split(',') ?? []
+  response.writeHead(200, HEADERS).flushHeaders()
+  const query = new URLSearchParams(request.url?.split('?')[1])
+  const lastId = request.headers['last-event-id']?.toString() ?? query.get('after')
+  const positions = lastId ? lastId.split(',') : []
   let id = ''
   try {
     for await (const batch of topic.read({ from: 'end', positions, follow: true, signal })) {

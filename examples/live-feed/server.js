@@ -8,6 +8,6 @@ const walrus = await Walrus.open(process.env.WALRUS_DATA_DIR, { shared: true })
 const scores = await walrus.topic('scores')
 
 createServer((request, response) => {
-  if (request.url === '/feed') void sendFeed(scores, request, response)
+  if (request.url?.split('?')[0] === '/feed') void sendFeed(scores, request, response)
   else response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page)
 }).listen(Number(process.env.PORT), '127.0.0.1')

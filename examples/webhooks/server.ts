@@ -7,6 +7,13 @@ import type { Attempt, Topics } from './topics.ts'
 /** How many past attempts the page shows when it opens. */
 const SHOWN = 50
 
+const HEADERS = {
+  'content-type': 'text/event-stream',
+  // Otherwise Express's compression() and nginx hold the events back.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+}
+
 const message = {
   type: 'object',
   required: ['type', 'data'],
@@ -37,18 +44,18 @@ export async function createServer(topics: Topics, signal: AbortSignal): Promise
 
   server.get('/', (_request, reply) => reply.type('text/html; charset=utf-8').send(page))
 
-  server.get<{ Headers: { 'last-event-id'?: string } }>('/attempts', async ({ headers }, reply) => {
+  server.get<{ Querystring: { after?: string } }>('/attempts', async ({ headers, query }, reply) => {
     const gone = new AbortController()
     reply.raw.once('close', () => gone.abort())
     const { partitions } = await topics.attempts.stats()
     const { first, next } = partitions[0]!
-    const last = Number(headers['last-event-id'] ?? Number.NaN)
+    const last = Number(headers['last-event-id'] ?? query.after ?? Number.NaN)
     // A page that reconnects resumes after its last event.
     const from = last >= first && last < next ? last + 1 : Math.max(first, next - SHOWN)
     const events = eventsOf(
       topics.attempts.read({ from, follow: true, signal: AbortSignal.any([signal, gone.signal]) }),
     )
-    return reply.type('text/event-stream').header('cache-control', 'no-cache').send(Readable.from(events))
+    return reply.headers(HEADERS).send(Readable.from(events))
   })
 
   return server
