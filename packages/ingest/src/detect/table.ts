@@ -4,7 +4,7 @@ import { countNewlines, NEWLINE } from '../boundaries/boundaries.js'
 import { type Layout, type Quoting, RULES, separatorText } from '../layout.js'
 import { listed } from '../listed.js'
 import { invalid } from '../options.js'
-import { findHeader } from './header.js'
+import { checkComments, findHeader } from './header.js'
 import type { Hints, InputHead } from './hints.js'
 import { pipeCommand } from './pipe-command.js'
 import { quoteOf } from './quote.js'
@@ -38,6 +38,7 @@ export function tableLayout(head: InputHead, hints: Hints): Layout | undefined {
   const isAsked = hints.columns !== undefined || hints.skipLines !== undefined
   // Wait for the first record, since there is nothing to ingest before it arrives.
   if (!head.isLast && rows.length < (hints.columns ? 1 : 2)) return undefined
+  if (!isAsked && !checkComments(head, from, to, hints) && !head.isLast) return undefined
   const header = hints.columns ? undefined : rows[isAsked ? 0 : findHeader(rows, head, hints)]
   const isEmpty = header !== undefined && rows.length === 1 && head.isEnd
   if (!hints.columns && !header && !head.isEnd) return undefined
