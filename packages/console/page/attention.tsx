@@ -129,11 +129,35 @@ function ofBlocked(member: NonNullable<GroupSummary['blocked']>, role: string, l
   return { tone: 'bad', icon: 'alert', title, detail, link }
 }
 
+/** Why a consumer starts no other call. */
+export const ALONE = 'runs alone, because it is suspected of crashing its process'
+
+function ofRunning(
+  group: string,
+  running: NonNullable<GroupSummary['running']>,
+  waiting: string,
+  link: string,
+): Concern {
+  const { partition, offset, key, member, seconds, isAlone } = running
+  const title = `Record ${partition}/${offset} has run ${isAlone ? 'alone ' : ''}for ${duration(seconds)}`
+  const whose = key?.form === 'text' ? `, key ${key.text}${key.isCut ? '…' : ''}` : ''
+  const where = `Group ${group}${whose}, in ${ownerName({ member: member ?? undefined })}`
+  return {
+    tone: 'warning',
+    icon: 'clock',
+    title,
+    detail: `${where}. ${isAlone ? `It ${ALONE}. ` : ''}${waiting}.`,
+    link,
+  }
+}
+
 function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
-  const { group, lag, lagSeconds = 0, isPaused, members, retrying } = summary
+  const { group, lag, lagSeconds = 0, isPaused, members, retrying, running } = summary
+  const isHeld = running !== undefined && (running.isAlone || running.seconds > LATE_SECONDS)
   const common = { tone: 'warning', link: href('group', { topic, group }) } as const
-  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
+  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
   if (summary.blocked) yield ofBlocked(summary.blocked, `It consumes ${topic} for ${group}`, common.link)
+  if (isHeld) yield ofRunning(group, running, waiting, common.link)
   if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
   else if (retrying > 0)
     yield {
@@ -142,7 +166,7 @@ function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): 
       title: `${group} is retrying ${counted(retrying, 'record')}`,
       detail: `${waiting}.`,
     }
-  else if (lagSeconds > LATE_SECONDS) {
+  else if (lagSeconds > LATE_SECONDS && !isHeld) {
     const detail = `${waiting}${knowsMembers && members === 0 ? ', and the group has no members' : ''}.`
     yield { ...common, icon: 'group', title: `${group} is ${duration(lagSeconds)} behind`, detail }
   }

@@ -1,4 +1,5 @@
-// Formats the output of `walrus group`. For a local log, group members are known only through the console of the writing process.
+// Formats the output of `walrus group`. For a local log, group members are known only through the console of the writing process, or
+// by joining a shared log.
 
 import type { GroupDescription, GroupReset, RecordPlace } from '@walrus-log/actors'
 import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
@@ -7,7 +8,7 @@ import type { CommonOptions } from '../context.js'
 import { locationOf } from '../log/open-log.js'
 import { count, lagNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
-import { printable, shownText, timeText } from '../output/record-text.js'
+import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
 
 const membersText = (members: number): string => (members === 1 ? '1 member' : `${count(members)} members`)
@@ -82,29 +83,37 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
   ].join('\n')
 }
 
+const ALONE =
+  'runs alone, because it is suspected of crashing its process; its consumer starts no other call until it ends'
+
 export function inFlightText({ records, blocked }: OutputOf<'inFlight'>, stdout: Output): string {
   const missing = blocked.map(({ pid, host }) =>
     printable(`The running records of process ${pid} on ${host} are missing, because its thread is blocked`),
   )
   if (records.length === 0) return missing.join('\n') || 'No record is running or waiting for a retry'
   const time = (ms: number | null): string => (ms === null ? '-' : timeText(ms))
-  const rows = records.map(({ partition, offset, key, state, attempt, startedAt, dueAt, member }) => [
+  const rows = records.map(({ partition, offset, key, state, isAlone, attempt, startedAt, dueAt, member }) => [
     ...[
       `${partition}/${offset}`,
       key === null ? '-' : printable(shownText(key)),
-      state,
+      isAlone ? 'running alone' : state,
       String(attempt),
       time(startedAt),
       time(dueAt),
     ],
     member === null ? '-' : printable(`${member.pid} on ${member.host}`),
   ])
-  const errors = records.flatMap(({ partition, offset, error }) =>
-    error === null ? [] : `${partition}/${offset}: ${printable(error)}`,
-  )
+  const details = records.flatMap(({ partition, offset, value, error, isAlone }) => {
+    const name = `${partition}/${offset}`
+    return [
+      ...(value === undefined ? [] : [fitToLine(`${name} = ${shownText(value)}`, stdout)]),
+      ...(error === null ? [] : [`${name}: ${printable(error)}`]),
+      ...(isAlone ? [`${name} ${ALONE}`] : []),
+    ]
+  })
   return [
     renderTable(['record', 'key', 'state', 'attempt', 'started', 'next attempt', 'process'], rows, stdout, 3),
-    ...errors,
+    ...details,
     ...missing,
   ].join('\n')
 }

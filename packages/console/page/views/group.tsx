@@ -2,12 +2,28 @@
 
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
+import type { Shown } from '../../dist/index.js'
 import { Action, type Plan } from '../actions.js'
+import { ALONE } from '../attention.js'
 import { call, settings, useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, duration, position, withZone } from '../format.js'
 import { lettersOfGroup, useLive } from '../live.js'
-import { Await, Badge, Card, Figures, Heading, Key, Table, Text, Time, TimeField } from '../parts.js'
+import {
+  Await,
+  Badge,
+  Card,
+  Figures,
+  Heading,
+  Key,
+  Note,
+  Preview,
+  Table,
+  Text,
+  Time,
+  TimeField,
+  Value,
+} from '../parts.js'
 import { href, type Params } from '../route.js'
 import { RecordLink } from './records.js'
 
@@ -87,11 +103,17 @@ function InFlight(name: Name): JSX.Element {
   const loaded = useCall('inFlight', { ...name, limit: IN_FLIGHT_SHOWN }, 2000)
   const isComplete = (loaded.value?.records.length ?? 0) < IN_FLIGHT_SHOWN
   const { topic } = name
-  const plan = (repair: 'retryNow' | 'failNow', partition: number, offset: number): Plan => ({
-    effect:
-      repair === 'retryNow'
-        ? `The next attempt at record ${partition}/${offset} starts as soon as its consumer has room.`
-        : `Record ${partition}/${offset} gets no more attempts, and becomes a dead letter. A running call is aborted, but a handler that ignores its signal keeps running.`,
+  const plan = (repair: 'retryNow' | 'failNow', partition: number, offset: number, value?: Shown | null): Plan => ({
+    effect: (
+      <>
+        <p>
+          {repair === 'retryNow'
+            ? `The next attempt at record ${partition}/${offset} starts as soon as its consumer has room.`
+            : `Record ${partition}/${offset} gets no more attempts, and becomes a dead letter. A running call is aborted, but a handler that ignores its signal keeps running.`}
+        </p>
+        {value !== undefined && <Value shown={value} />}
+      </>
+    ),
     run: async () => {
       const { isDone } = await call(repair, { ...name, partition, offset })
       if (!isDone) return 'Nothing was changed, because the record has moved on.'
@@ -105,43 +127,69 @@ function InFlight(name: Name): JSX.Element {
           <Text text={`The running records of process ${pid} on ${host} are missing, because its thread is blocked.`} />
         </p>
       ))}
+      {loaded.value?.records
+        .filter(({ isAlone }) => isAlone)
+        .map(({ partition, offset }) => (
+          <Note key={`${partition}/${offset}`}>
+            Record {partition}/{offset} {ALONE}. Its consumer starts no other call until it ends.
+          </Note>
+        ))}
       <Await of={loaded}>
         {({ records, blocked }) => (
           <Table
             isComplete={isComplete}
-            head={['Record', 'Key', 'State', '#Attempt', 'Started', 'Next attempt', '*Last error', '#Process', '']}
+            head={[
+              'Record',
+              'Key',
+              '*Value and last error',
+              'State',
+              '#Attempt',
+              'Started',
+              'Next attempt',
+              '#Process',
+              '',
+            ]}
             empty={`No ${blocked.length > 0 ? 'other ' : ''}record is running or waiting for a retry.`}
-            rows={records.map(({ partition, offset, key, state, attempt, startedAt, dueAt, error, member }) => [
-              <RecordLink key="record" topic={topic} record={{ partition, offset }} />,
-              <Key key="key" shown={key} />,
-              <Badge key="state" tone={state === 'running' ? 'info' : 'warning'}>
-                {state}
-              </Badge>,
-              attempt,
-              startedAt === null ? '–' : <Time key="started" ms={startedAt} isRelative />,
-              dueAt === null ? '–' : <Time key="due" ms={dueAt} isRelative />,
-              <Text key="error" text={error ?? '–'} />,
-              member?.pid ?? '–',
-              member && (
-                <div key="actions" class="actions">
-                  {state === 'retrying' && (
-                    <Action
-                      label="Retry now"
-                      title="Retry this record now?"
-                      topic={topic}
-                      plan={() => plan('retryNow', partition, offset)}
-                    />
+            rows={records.map(
+              ({ partition, offset, key, value, state, isAlone, attempt, startedAt, dueAt, error, member }) => [
+                <RecordLink key="record" topic={topic} record={{ partition, offset }} />,
+                <Key key="key" shown={key} />,
+                <span key="value" class="stack">
+                  {value === undefined ? '–' : <Preview shown={value} />}
+                  {error !== null && (
+                    <span class="error">
+                      <Text text={error} />
+                    </span>
                   )}
-                  <Action
-                    label="Fail now"
-                    title="Fail this record now?"
-                    topic={topic}
-                    isDestructive
-                    plan={() => plan('failNow', partition, offset)}
-                  />
-                </div>
-              ),
-            ])}
+                </span>,
+                <Badge key="state" tone={state === 'running' && !isAlone ? 'info' : 'warning'}>
+                  {isAlone ? 'running alone' : state}
+                </Badge>,
+                attempt,
+                startedAt === null ? '–' : <Time key="started" ms={startedAt} isRelative />,
+                dueAt === null ? '–' : <Time key="due" ms={dueAt} isRelative />,
+                member?.pid ?? '–',
+                member && (
+                  <div key="actions" class="actions">
+                    {state === 'retrying' && (
+                      <Action
+                        label="Retry now"
+                        title="Retry this record now?"
+                        topic={topic}
+                        plan={() => plan('retryNow', partition, offset, value)}
+                      />
+                    )}
+                    <Action
+                      label="Fail now"
+                      title="Fail this record now?"
+                      topic={topic}
+                      isDestructive
+                      plan={() => plan('failNow', partition, offset, value)}
+                    />
+                  </div>
+                ),
+              ],
+            )}
           />
         )}
       </Await>
@@ -238,7 +286,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 head={['Name', 'Host', '#Process', 'Thread', '*Partitions']}
                 empty={
                   overview?.knowsMembers === false
-                    ? 'Members are only known while the application runs, and has called listenConsole.'
+                    ? 'Members are only known while the application runs, and has a shared log or has called listenConsole.'
                     : 'No consumer is running.'
                 }
                 rows={members.map(({ name, host, pid, blockedMs, partitions }) => [

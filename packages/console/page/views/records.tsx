@@ -323,6 +323,11 @@ export function RecordView({ topic = '', partition, offset, edit }: Params): JSX
                 <DecodeFailure shown={value} />
                 <Value shown={value} />
               </Card>
+              {letter?.stack !== undefined && (
+                <Card title="Stack">
+                  <Value shown={{ form: 'text', text: letter.stack }} />
+                </Card>
+              )}
               <Card title="Headers">{headers ? <Value shown={headers} /> : <Note>No headers</Note>}</Card>
             </>
           )

@@ -2,6 +2,7 @@
 
 import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
 import { IN_FLIGHT_LIMIT_MAX, pushAll, systemErrorCode } from '@walrus-log/core'
+import { withPreviews } from '../records/previews.js'
 import { showBytes } from '../records/shown.js'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
@@ -49,12 +50,13 @@ export const GROUP_OPERATIONS = {
   inFlight: operation(
     { prefersWriter: true },
     { ...GROUP, limit: wholeUpTo(IN_FLIGHT_LIMIT_MAX, 100) },
-    async ({ walrus, signal }, { topic, group, limit }) => {
+    async ({ walrus, signal, decode }, { topic, group, limit }) => {
       const opened = await existingTopic(walrus, topic)
       const records = await opened.inFlight(group, { limit, signal })
       const { members } = await opened.describeGroup(group, { signal })
+      const shown = records.map(({ key, ...record }) => ({ ...record, key: key && showBytes(key) }))
       return {
-        records: records.map(({ key, ...record }) => ({ ...record, key: key && showBytes(key) })),
+        records: await withPreviews(opened, shown, decode, signal),
         /** The members whose running records are missing. */
         blocked: members.filter(({ blockedMs, partitions }) => blockedMs !== undefined && partitions.length > 0),
       }

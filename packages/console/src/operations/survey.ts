@@ -7,13 +7,15 @@ import type {
   DeadLetterList,
   GroupDescription,
   GroupMember,
+  InFlightRecord,
   StoreStats,
   Topic,
   TopicConfig,
   Walrus,
 } from '@walrus-log/actors'
-import { type MemberIdentity, REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
+import { IN_FLIGHT_LIMIT_MAX, type MemberIdentity, REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
 import { isOwnPart } from '../records/find.js'
+import { type Shown, showBytes } from '../records/shown.js'
 import { holdsLetters } from './letters.js'
 
 export interface Overview {
@@ -51,9 +53,16 @@ export interface GroupSummary extends Pick<GroupDescription, 'group' | 'lag' | '
   members: number
   blocked?: GroupMember | undefined
   retrying: number
+  /** In a group that lags: the record that runs alone, or else the one that has been running longest. */
+  running?: RunningRecord | undefined
   rate?: number | undefined
   /** The entity type to which the group delivers its records. */
   entities?: string | undefined
+}
+
+export interface RunningRecord extends Pick<InFlightRecord, 'partition' | 'offset' | 'member' | 'isAlone'> {
+  key: Shown | null
+  seconds: number
 }
 
 export interface Backlog {
@@ -74,6 +83,8 @@ interface Entry {
   sampledMs?: number
   /** The counts at `sampledMs`: records handled by each group and, under the key null, the sum of the partitions' end offsets. */
   counts: Map<string | null, number>
+  /** The groups whose records in flight the caller may not list. Asking again would only fill the nodes' logs. */
+  forbidden: Set<string>
   holdsLetters?: boolean | undefined
   /** The topic's state when its dead letters were last counted. */
   lettersState?: string
@@ -100,6 +111,8 @@ const MEASURING_MS = 300
 const SIZE_PAUSE_MS = 60_000
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
+/** The members of a group with less lag than this are not asked what they are running. */
+const ASKING_LAG_SECONDS = 5
 
 const surveys = new WeakMap<Walrus, Survey>()
 
@@ -156,7 +169,7 @@ export class Survey {
       const known = this.#entries.get(name)
       if (known?.config.createdMs === createdMs) return known
       const summary: TopicSummary = { name, partitions, codec, kind: owner === 'events' ? 'entities' : 'topic' }
-      return { config, summary, counts: new Map(), countAfterMs: 0 }
+      return { config, summary, counts: new Map(), forbidden: new Set(), countAfterMs: 0 }
     }
     this.#entries = new Map(configs.map((config) => [config.name, entryOf(config)]))
     const inboxes = new Set(all.filter(({ owner }) => owner === 'inbox').map(({ name }) => name))
@@ -220,7 +233,7 @@ export class Survey {
     try {
       entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
       const groups = await entry.topic.groups()
-      this.#noteSizes(entry, groups)
+      await this.#noteGroups(entry, groups)
       summary.backlog = entry.hasInbox ? await backlogOf(this.#walrus, summary.name) : undefined
       await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
       summary.error = undefined
@@ -233,7 +246,7 @@ export class Survey {
     }
   }
 
-  #noteSizes(entry: Entry, groups: readonly GroupDescription[]): void {
+  async #noteGroups(entry: Entry, groups: readonly GroupDescription[]): Promise<void> {
     const { summary, counts, sampledMs } = entry
     const offsets = entry.topic!.offsets()
     const end = offsets.reduce((sum, { next }) => sum + next, 0)
@@ -249,7 +262,7 @@ export class Survey {
     summary.partitions = offsets.length
     summary.records = offsets.reduce((sum, { first, next }) => sum + next - first, 0)
     summary.rate = rateOf(null, end)
-    summary.groups = groups
+    const summaries = groups
       .filter(({ group }) => group !== REDRIVE_GROUP)
       .map(({ group, lag, lagSeconds, isPaused, outputs, members, deliveries }) => ({
         ...{ group, lag, lagSeconds, isPaused, outputs, members: members.length, retrying: deliveries?.retrying ?? 0 },
@@ -257,6 +270,9 @@ export class Survey {
         blocked: longestBlocked(members),
         entities: members.map(({ name }) => /^entities (\S+)$/.exec(name ?? '')?.[1]).find(Boolean),
       }))
+    summary.groups = await Promise.all(
+      summaries.map(async (each) => ({ ...each, running: await runningOf(entry, each) })),
+    )
   }
 
   async #count(entry: Entry, topic: Topic<unknown>, redriveLag: number | undefined): Promise<void> {
@@ -283,6 +299,24 @@ export class Survey {
       entry.lettersState = lettersState
     }
     entry.countAfterMs = performance.now() + COUNT_PAUSE_FACTOR * (performance.now() - beganMs)
+  }
+}
+
+/** Never rejects. Does not ask a group with a blocked member, because the round would wait for its answer. */
+async function runningOf({ topic, forbidden }: Entry, summary: GroupSummary): Promise<RunningRecord | undefined> {
+  const { group, members, blocked, lagSeconds = 0 } = summary
+  if (members === 0 || blocked || lagSeconds < ASKING_LAG_SECONDS || forbidden.has(group)) return undefined
+  try {
+    const running = (await topic!.inFlight(group, { limit: IN_FLIGHT_LIMIT_MAX }))
+      .filter(({ state }) => state === 'running')
+      .sort((one, other) => one.startedAt! - other.startedAt!)
+    if (running.length === 0) return undefined
+    const { partition, offset, key, member, startedAt, isAlone } = running.find(({ isAlone }) => isAlone) ?? running[0]
+    const seconds = Math.max(Date.now() - startedAt!, 0) / 1000
+    return { partition, offset, key: key && showBytes(key), member, seconds, ...(isAlone && { isAlone }) }
+  } catch (error) {
+    if (systemErrorCode(error) === 'FORBIDDEN') forbidden.add(group)
+    return undefined
   }
 }
 

@@ -1,6 +1,6 @@
 // Runs the application's `decode` function. Whatever it throws or returns affects only the record that it was called for.
 
-import type { Topic } from '@walrus-log/actors'
+import type { RecordPlace, Topic } from '@walrus-log/actors'
 import { encodeError } from '@walrus-log/core'
 import type { Decode, DecodeContext } from '../decode-types.js'
 import { attempt, PREVIEW_DECODE_BYTES, PREVIEW_LENGTH, type Shown, type ShownRecord, showValue } from './shown.js'
@@ -108,8 +108,8 @@ export async function decodeShown(
 }
 
 /** Groups the records that one read can cover. */
-function runsOf(records: readonly ShownRecord[]): ShownRecord[][] {
-  const runs: ShownRecord[][] = []
+export function runsOf<Place extends RecordPlace>(records: readonly Place[]): Place[][] {
+  const runs: Place[][] = []
   for (const record of records.toSorted((one, other) => one.partition - other.partition || one.offset - other.offset)) {
     const last = runs.at(-1)?.at(-1)
     if (last?.partition === record.partition && record.offset - last.offset < SEEK_RECORDS_MIN)

@@ -56,9 +56,9 @@ const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
 export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax = PREVIEW_LENGTH): ShownRecord {
   const { partition, offset, timestamp, key, bytes } = record
   const headers = attempt(() => record.headers)
-  const deadLetter = letterIn(headers?.['walrus-dead-letter'])
+  const deadLetter = letterIn(headers?.['walrus-dead-letter'], lengthMax)
   // A stage may have passed the header on from its input.
-  const redriven = attempt(() => record.isRedriven) ? letterIn(headers?.['walrus-redriven']) : undefined
+  const redriven = attempt(() => record.isRedriven) ? letterIn(headers?.['walrus-redriven'], lengthMax) : undefined
   return {
     partition,
     offset,
@@ -73,8 +73,8 @@ export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax =
   }
 }
 
-/** Any producer can write this header, so each field is coerced to its expected type. */
-function letterIn(header: unknown): DeadLetter | undefined {
+/** Any producer can write this header, so each field is coerced to its expected type. A preview has no stack. */
+function letterIn(header: unknown, lengthMax: number): DeadLetter | undefined {
   const letter = header as Partial<DeadLetter> | null | undefined
   if (typeof letter?.topic !== 'string' || typeof letter.group !== 'string') return undefined
   const text = (part: unknown): string => (typeof part === 'string' ? part.slice(0, 2000) : '')
@@ -87,6 +87,7 @@ function letterIn(header: unknown): DeadLetter | undefined {
     group: text(letter.group),
     attempts: number(letter.attempts),
     error: text(letter.error),
+    ...(typeof letter.stack === 'string' && lengthMax > PREVIEW_LENGTH && { stack: letter.stack.slice(0, lengthMax) }),
     ...(letter.isEdited === true && { isEdited: true }),
   }
 }
