@@ -2,14 +2,15 @@
 
 import type { Walrus } from '@walrus-log/actors'
 import type { InputOf, OperationCall, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
-import { isDirectoryShared, isLockHeld, isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
 import { type OpenLogOptions, withLog } from './open-log.js'
+import { isShared, type SharedVisit } from './shared-visit.js'
 
 interface Performing extends OpenLogOptions, Partial<OperationCall> {
-  /** A read-only log that is already open. */
-  reader?: Walrus | undefined
+  /** For a caller with many queries: a read-only log that is already open, and the way to join the log if it is shared. */
+  open?: { reader: Walrus; visit: SharedVisit }
 }
 
 /** How long the application may take to answer a ping. The limit is shorter for a query than for an action, as a query can read the files. */
@@ -22,7 +23,7 @@ export async function perform<Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
   options: CommonOptions,
-  { reader, progress = () => {}, ...opening }: Performing = {},
+  { open, progress = () => {}, ...opening }: Performing = {},
 ): Promise<OutputOf<Name>> {
   const { operationOf } = await import('@walrus-log/console/internal/operations/table.js')
   const { isAction, prefersWriter, run } = operationOf(name)
@@ -40,20 +41,9 @@ export async function perform<Name extends OperationName>(
     if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
   }
   // Only the owner of a shared log knows the members of its groups. The process that a command reports on is never its own.
-  const mayJoin = prefersWriter && name !== 'process' && reader === undefined
-  if (mayJoin && isShared(options)) return withLog(options, here, opening)
-  return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
-}
-
-/** Whether applications have the log open with `shared`, and this user may join them. */
-function isShared(options: CommonOptions): boolean {
-  if (options.cluster !== undefined || isUrl(options.dir)) return false
-  const directory = logDirectory(options)
-  try {
-    return isLockHeld(directory) && isDirectoryShared(directory)
-  } catch {
-    return false
-  }
+  const mayJoin = prefersWriter && name !== 'process'
+  if (open !== undefined) return mayJoin ? open.visit.query(here, open.reader, call.signal) : here(open.reader)
+  return withLog(options, here, mayJoin && isShared(options) ? opening : { ...opening, readOnly: true })
 }
 
 /** Runs an operation in the application. */

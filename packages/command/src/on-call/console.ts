@@ -1,4 +1,4 @@
-// `walrus console`: serves the web console. It does not lock the directory, so the application can start and stop while it runs.
+// `walrus console`: serves the web console. It keeps no lock of its own, so the application can start and stop while it runs.
 
 import { once } from 'node:events'
 import type { Walrus } from '@walrus-log/actors'
@@ -11,6 +11,7 @@ import { EXIT_OK } from '../exit-code.js'
 import { isUrl, logDirectory } from '../log/log-directory.js'
 import { locationOf, openLog } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
+import { SharedVisit } from '../log/shared-visit.js'
 import { countFrom, repeatable } from '../options/option-values.js'
 
 interface ConsoleOptions extends CommonOptions {
@@ -38,12 +39,14 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
   const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
   const reader = await openReader(options, signal)
+  const visit = new SharedVisit(options)
   // Run actions one at a time, because concurrent actions would conflict on the log's lock.
   const oneByOne = inOrder()
   const performAnywhere: Perform = async (name, input, call) => {
     const walrus = await reader.current()
     if (options.cluster !== undefined) return performOn(walrus)(name, input, call)
-    const run = (): Promise<unknown> => perform(name, input as never, options, { ...call, reader: walrus })
+    const run = (): Promise<unknown> =>
+      perform(name, input as never, options, { ...call, open: { reader: walrus, visit } })
     return operationOf(name).isAction ? oneByOne(run) : run()
   }
   try {
@@ -58,6 +61,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
     if (!signal.aborted) await once(signal, 'abort')
     await server.close()
   } finally {
+    await visit.leave()
     await reader.close()
   }
   return EXIT_OK
