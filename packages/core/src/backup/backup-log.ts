@@ -288,12 +288,16 @@ function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[
   }
 }
 
-/** Removes the store settings. A backup is a complete local log, and must open even in a release that does not support object stores. */
+/** Removes the store settings and any foreign white space. A backup is a complete local log, and must open even in an earlier release. */
 function withoutStore(bytes: Uint8Array): Uint8Array {
   if (checkSettings(bytes) !== 'sound') return bytes
-  const { version: _version, check: _check, localRetention, ...config } = JSON.parse(new TextDecoder().decode(bytes))
-  if (config.durability === 'store') return encodeSettings({ ...config, durability: 'disk' })
-  return localRetention === undefined ? bytes : encodeSettings(config)
+  const {
+    version: _version,
+    check: _check,
+    localRetention: _local,
+    ...config
+  } = JSON.parse(new TextDecoder().decode(bytes))
+  return encodeSettings(config.durability === 'store' ? { ...config, durability: 'disk' } : config)
 }
 
 /** Files that other components keep in a topic's directory, such as `ingest.json`. */

@@ -51,7 +51,7 @@ export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
   const file = path.join(directory, HISTORY_FILE)
   if (!fs.exists(file)) return UNRECORDED
   try {
-    const { check, ...history } = JSON.parse(Buffer.from(readWholeFile(fs, file)).toString())
+    const { check, ...history } = JSON.parse(new TextDecoder().decode(readWholeFile(fs, file)))
     if (check === crc32(JSON.stringify(history))) return history
   } catch (error) {
     if (!(isErrorOf('SyntaxError', error) || isErrorOf('TypeError', error))) throw error

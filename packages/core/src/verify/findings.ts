@@ -51,21 +51,21 @@ export const ADVICE: Record<FindingKind, string> = {
   batches:
     "restore the file from a backup; or '--repair skip' keeps all intact records, '--repair truncate' ends the log there",
   records: "fix its producer, and trim the topic past the batch (with '--cluster' if this is a node's folder)",
-  tail: "the next open truncates it; restore the file from a backup first, or '--repair' truncates it and keeps the original",
+  tail: "the next open truncates it; restore the file from a backup first, or '--repair skip' truncates it and keeps the original",
   header:
     "restore the file from a backup; or '--repair skip' continues without it, '--repair truncate' ends the log before it",
   missing:
     "restore the file from a backup; or '--repair skip' leaves a gap, '--repair truncate' ends the log before it",
-  index: "'--repair' rebuilds it from its segment",
+  index: "'--repair skip' rebuilds it from its segment",
   gaps: "restore the file from a backup; or '--repair skip' rescans its segment for lost records",
-  compression: "nothing is lost yet: '--repair' rewrites the segment from its intact part",
-  producers: "restore the file from a backup; or '--repair' removes it, and the next open rebuilds it if possible",
+  compression: "nothing is lost yet: '--repair skip' rewrites the segment from its intact part",
+  producers: "restore the file from a backup; or '--repair skip' removes it, and the next open rebuilds it if possible",
   state:
-    "restore what is missing from a backup; or '--repair' repairs the file if one of the copies in it is intact, and the log then begins with the first existing segment",
-  compaction: "remove the file, or '--repair' removes it: compaction then rescans all segments",
-  wal: "'--repair' replays what the write-ahead log has, and accepts the loss of any part of it that is missing or damaged",
+    "restore what is missing from a backup; or '--repair skip' repairs the file if one of the copies in it is intact, and the log then begins with the first existing segment",
+  compaction: "remove the file, or '--repair skip' removes it: compaction then rescans all segments",
+  wal: "'--repair skip' replays what the write-ahead log has, and accepts the loss of any part of it that is missing or damaged",
   settings:
-    "restore the file from a backup; or '--repair' repairs one bad byte, or else accepts the settings as they are if they are valid",
+    "restore the file from a backup; or '--repair skip' repairs one bad byte, or else accepts the settings as they are if they are valid",
   object: 'restore the object from a backup or an earlier version in the bucket, or trim the topic past the segment',
   misplaced: 'move it out of the directory',
   version: 'use the version that wrote it',

@@ -126,7 +126,7 @@ describe('a topic', () => {
       fs.writeFileSync(file, text)
       expect(() => store.get('trips'), text).toThrow(/SEGMENT_CORRUPT|FORMAT_VERSION/)
     }
-    fs.writeFileSync(file, JSON.stringify({ ...config, version: 2 }))
+    fs.writeFileSync(file, encodeSettings({ ...config, version: 2, check: undefined }))
     expect(refusal('FORMAT_VERSION', () => store.get('trips')).file).toBe(file)
   })
 
@@ -167,7 +167,12 @@ describe('a topic', () => {
     open('trips')
     const file = path.join(directory, 'trips', 'topic.json')
     const text = fs.readFileSync(file, 'utf8')
-    for (const damaged of ['7', '"x"', text.replace('"partitions": 1', '"partitions": 3'), text.replace('  ', ' ')]) {
+    for (const damaged of [
+      '7',
+      '"x"',
+      text.replace('"partitions": 1', '"partitions": 3'),
+      text.replace('trips', 'tri ps'),
+    ]) {
       expect(damaged).not.toBe(text)
       fs.writeFileSync(file, damaged)
       expect(

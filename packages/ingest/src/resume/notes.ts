@@ -20,7 +20,7 @@ const FILE_NAME = 'ingest.json'
 export function notesInDirectory(directory: string): Notes {
   const file = join(directory, FILE_NAME)
   const fs = new NodeFileSystem()
-  const textOfFile = (): string => Buffer.from(readWholeFile(fs, file)).toString()
+  const textOfFile = (): string => new TextDecoder().decode(readWholeFile(fs, file))
   return {
     read: async () => (fs.exists(file) ? parseIngested(textOfFile, file, 'move it away') : nothingIngested()),
     async write(ingested) {

@@ -30,7 +30,7 @@ export interface TopicChanges {
 
 type TopicIdentity = Pick<TopicConfig, 'createdMs' | 'partitions'>
 
-const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
+const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
 
 /** Tracks one topic name on the disk and in the bucket. The two may refer to different topics, and either may be missing. */
 export class MirroredTopic {

@@ -105,7 +105,7 @@ export function secretMissing(directory: string): WalrusError {
 function newIdentity({ fs, randomBytes }: Machine, directory: string, node: number): NodeIdentity {
   // Refuse a directory that already has topics. The leases that wrote their records are unknown, so no leader could continue the log.
   if (!isAdopted(fs, directory) && new TopicStore(fs, directory).list().length > 0) {
-    const message = `${directory} has topics that do not belong to a node, such as those of a backup; start the node with an empty directory and load the records with 'walrus restore', or rename the folder and start a cluster from it with 'walrus cluster adopt'`
+    const message = `${directory} has topics that do not belong to a node, such as those of a backup; start the node with an empty directory and load the records with 'walrus restore TOPIC --dir BACKUP', or rename the folder and start a cluster from it with 'walrus cluster adopt --dir DIR --namespace NAME'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
   }
   const disk = randomBytes(8).toString('hex')
@@ -120,7 +120,7 @@ export function writeIdentity(fs: FileSystem, directory: string, identity: NodeI
 export function readIdentity(fs: FileSystem, directory: string): NodeIdentity | undefined {
   const file = path.join(directory, IDENTITY_FILE)
   if (!fs.exists(file)) return undefined
-  const text = Buffer.from(readWholeFile(fs, file, IDENTITY_BYTES_MAX)).toString()
+  const text = new TextDecoder().decode(readWholeFile(fs, file, IDENTITY_BYTES_MAX))
   try {
     const {
       node,

@@ -23,18 +23,23 @@ export function settingsVersion({ durability, features }: { durability?: unknown
 
 /** Encodes a topic's settings as human-readable JSON with an embedded checksum. */
 export function encodeSettings(config: object): Uint8Array {
-  return new TextEncoder().encode(withCheck({ version: settingsVersion(config), ...config }))
+  const settings = { version: settingsVersion(config), ...config }
+  return layOut({ ...settings, check: checkOf(settings) })
 }
 
-/** Checks that the bytes are exactly what Walrus would write for their content. Does not validate the values. */
+/** Releases up to 0.6.0 accept only this layout. */
+const layOut = (content: unknown): Uint8Array => new TextEncoder().encode(`${JSON.stringify(content, null, 2)}\n`)
+
+const parse = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+
+/** Checks the content against its checksum. Ignores white space, which a formatter may have changed. Does not validate the values. */
 export function checkSettings(bytes: Uint8Array): SettingsCheck {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-    const parsed: unknown = JSON.parse(text)
+    const parsed = parse(bytes)
     if (typeof parsed !== 'object' || parsed === null) return 'damaged'
     const { check, ...settings } = parsed as Record<string, unknown>
     if (check === undefined) return Object.keys(settings).every((name) => UNCHECKED.has(name)) ? 'unchecked' : 'damaged'
-    return text === withCheck(settings) ? 'sound' : 'damaged'
+    return check === checkOf(settings) ? 'sound' : 'damaged'
   } catch {
     return 'damaged'
   }
@@ -44,16 +49,16 @@ export function checkSettings(bytes: Uint8Array): SettingsCheck {
 const REPAIRABLE_BYTES_MAX = 4096
 
 /**
- * Repairs a single corrupt byte by trying every value at every position. Returns undefined if no change satisfies the checksum.
- * At most one does, because CRC-32 detects every error burst of up to four bytes.
+ * Repairs a single corrupt byte by trying every value at every position. Returns undefined if none is corrupt, or no change
+ * satisfies the checksum. At most one content does, because CRC-32 detects every error burst of up to four bytes.
  */
 export function repairSettings(bytes: Uint8Array): Uint8Array | undefined {
-  if (bytes.length > REPAIRABLE_BYTES_MAX) return undefined
+  if (bytes.length > REPAIRABLE_BYTES_MAX || checkSettings(bytes) === 'sound') return undefined
   const tried = bytes.slice()
   for (let at = 0; at < tried.length; at++) {
     for (let change = 1; change < 256; change++) {
       tried[at] = bytes[at] ^ change
-      if (checkSettings(tried) === 'sound') return tried
+      if (checkSettings(tried) === 'sound') return layOut(parse(tried))
     }
     tried[at] = bytes[at]
   }
@@ -72,10 +77,9 @@ const UNCHECKED: ReadonlySet<string> = new Set([
   'createdMs',
 ])
 
-function withCheck(settings: Record<string, unknown>): string {
+function checkOf(settings: Record<string, unknown>): string {
   const bytes = new TextEncoder().encode(JSON.stringify(settings))
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
-  const check = hex(checksumSmall(region, 0, bytes.length))
-  return `${JSON.stringify({ ...settings, check }, null, 2)}\n`
+  return hex(checksumSmall(region, 0, bytes.length))
 }

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { verifyCommand } from '../../advice.js'
 import { isDiskFull, systemErrorCode, WalrusError } from '../../errors.js'
 import { FORMAT_VERSION } from '../../format/layout.js'
 import {
@@ -306,7 +307,7 @@ function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): Topi
   const corrupt = (cause?: unknown): WalrusError =>
     new WalrusError(
       'SEGMENT_CORRUPT',
-      `${file} is damaged or was edited; restore it from a backup, or run 'walrus verify --repair'`,
+      `${file} is damaged or was edited; restore it from a backup, or run '${verifyCommand(path.dirname(file), 'topic', 'skip')}'`,
       {
         cause,
         file,
