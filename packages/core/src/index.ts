@@ -1,4 +1,5 @@
 export { unlessAborted, whenAborted } from './abort-calls.js'
+export { logFlags, shellWord, trimCommand, verifyCommand } from './advice.js'
 export { maxOf, minOf, pushAll } from './arrays.js'
 export { backoffMs } from './backoff.js'
 export {

@@ -30,7 +30,7 @@ export function nodeFolderOf(fs: FileSystem, directory: string): NodeFolder | un
   if (!isNodeFolder(fs, directory)) return undefined
   // The folder holds a log that a cluster has adopted, but its node has not started yet.
   if (!fs.exists(file)) return { isAlone: true }
-  const text = Buffer.from(readWholeFile(fs, file, IDENTITY_BYTES_MAX)).toString()
+  const text = new TextDecoder().decode(readWholeFile(fs, file, IDENTITY_BYTES_MAX))
   try {
     type Identity = { node: number; isFounder: boolean; places?: object; store?: { url: string } }
     const { node, isFounder, places = {}, store } = JSON.parse(text) as Identity

@@ -85,7 +85,7 @@ function formerNames(fs: FileSystem, namespace: string, entries: readonly string
   for (const topic of fs.list(namespace)) {
     const file = path.join(namespace, topic, CONFIG_FILE)
     if (!isName(topic) || known.has(topic) || !fs.exists(file)) continue
-    names.add(/"name": ?"([^"]+)"/.exec(Buffer.from(readWholeFile(fs, file, SETTINGS_BYTES_MAX)).toString())?.[1])
+    names.add(/"name"\s*:\s*"([^"]+)"/.exec(Buffer.from(readWholeFile(fs, file, SETTINGS_BYTES_MAX)).toString())?.[1])
   }
   return names
 }
