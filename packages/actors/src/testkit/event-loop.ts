@@ -74,6 +74,11 @@ export class EventLoop {
     }
   }
 
+  /** Resolves when the events that are due have run. */
+  idle(): Promise<void> {
+    return this.#run()
+  }
+
   /** Moves the clock. The caller must not skip past an event, and must call `settle` afterwards. */
   moveTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)

@@ -9,6 +9,8 @@ import { installVirtualTime, type VirtualThread } from './virtual-time.js'
 export interface KitThread extends VirtualThread {
   /** See `simulation.onKill`. */
   onKill(release: () => void): void
+  /** See `simulation.unlessStalled`. */
+  stalled(): Promise<void>
 }
 
 const context = new AsyncLocalStorage<KitThread>()
@@ -55,6 +57,7 @@ function install(): () => void {
   const restoreTimers = installVirtualTime(running, realms)
   const restoreDates = realms.map(replaceDate)
   simulation.onKill = (release) => running()?.onKill(release)
+  simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
   simulation.bind = (call) => {
     const thread = running()
     return thread === undefined ? call : () => context.run(thread, call)

@@ -45,6 +45,7 @@ class VirtualKit implements TestKit {
   #isAlive = false
   /** The name of the call that is currently moving the clock or replacing the process. */
   #busy: string | undefined
+  #driven: Promise<unknown> | undefined
   #isOver = false
 
   constructor({ seed, now, eventsMax, onEvent }: z.Filled<typeof kitOptions>) {
@@ -59,6 +60,9 @@ class VirtualKit implements TestKit {
       random: seededRandom(seed),
       after: (ms, action) => (this.#isAlive ? loop.after(ms, () => inThread(this.#thread, action)) : { cancel() {} }),
       onKill: (release) => this.#releases.push(release),
+      stalled: async () => {
+        for (await loop.idle(); this.#busy !== undefined; await loop.idle()) await this.#driven
+      },
     }
   }
 
@@ -132,7 +136,9 @@ class VirtualKit implements TestKit {
       )
     this.#busy = call
     try {
-      return await inThread(this.#thread, action)
+      const driven = inThread(this.#thread, action)
+      this.#driven = driven.catch(() => {})
+      return await driven
     } finally {
       this.#busy = undefined
     }

@@ -423,7 +423,7 @@ export class OpenWalrus extends Walrus {
     this.#host?.beginClosing?.()
     // Handlers stop first, and can use the log while they react to their signals.
     const aborted = this.#groups.abortHandlers()
-    if (aborted !== undefined) await withinDeadline(aborted, ABORTED_CALLS_MS)
+    if (aborted !== undefined) await withinDeadline(simulation.unlessStalled(aborted), ABORTED_CALLS_MS)
     // Drain before refusing calls: messages to entities may still be queued, and their routes need a log that accepts new reads.
     if (this.#loadedEntityTypes !== undefined) await this.#loadedEntityTypes.drain(ASK_TIMEOUT_MS)
     this.#client.beginClosing()

@@ -71,6 +71,18 @@ describe('closing the log', () => {
       expect(await readAll(await kit.walrus.topic('notes'))).toMatchObject([{ value: 'interrupted' }])
     }))
 
+  test('resolves in the test kit without the clock, although a call ignores its signal', () =>
+    withTestKit(async (kit) => {
+      const jobs = await jobsOf(kit.walrus)
+      await jobs.append('job')
+      const ended = expectRefusal(jobs.consumer('g').each(never), 'CLOSED')
+      await kit.settle()
+      const startMs = Date.now()
+      await kit.walrus.close()
+      await ended
+      expect(Date.now()).toBe(startMs)
+    }))
+
   test.each(['never ends', 'waits for the close'])('is not held up by a call that %s', (how) =>
     withTestKit(async (kit) => {
       const { walrus } = kit
