@@ -104,7 +104,7 @@ export class ConnectedProgram {
   }
 
   open(topic: string, request: TopicRequest = {}): Promise<Topic> {
-    return this.insist(() => this.log.topic(topic, request))
+    return this.insist(() => this.log.topic(topic, request), 'UNKNOWN_OUTCOME')
   }
 
   /** Reads the partition to its end. Returns the values by offset, with holes for offsets without a record. */

@@ -192,6 +192,7 @@ test('after a rescue, a group receives the records that replace the lost ones, a
     return values
   }
   expect(await done(valuesOf(topics[0].read({ partition: 0 })))).toEqual(['kept'])
+  expect(topics[0].offsets()[0].next).toBe(1)
   const other = topics[1].producer({ partition: 0 })
   for (const value of ['new', 'newer']) await done(append(other, value))
   const reason = { code: 'LOG_DIVERGED', topic: 'jobs', partition: 0, offset: 1 }

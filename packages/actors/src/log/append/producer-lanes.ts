@@ -6,6 +6,7 @@ import {
   CLUSTER_BATCH_BYTES_MAX,
   CURSOR_TOPIC,
   checkProducerName,
+  type Durability,
   invalidOption,
   WalrusError,
 } from '@walrus-log/core'
@@ -57,6 +58,9 @@ export class ProducerLanes {
   readonly #owner: Owner
   /** The strongest durability of any lane so far. A lane that replaces a released one must not promise less. */
   #level = 0
+  /** The topic's first partition, and its `alteredDurability` at the last append. */
+  readonly #first: SharedPartition
+  #altered: Durability | undefined
   /** For a producer of commits: the log's count of losses when it was created. See `CursorWriter`. */
   readonly #logLosses: number | undefined
 
@@ -75,6 +79,7 @@ export class ProducerLanes {
     this.#client = client
     this.timeouts = owner.shortLived?.timeouts ?? new Timeouts()
     this.#fixed = partition
+    this.#first = new SharedPartition(client.memory, topic.partitions[0].slot)
     this.#logLosses = topic.config.name === CURSOR_TOPIC ? logLosses(client.memory) : undefined
     this.#topic = topic
     this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
@@ -153,7 +158,8 @@ export class ProducerLanes {
     reject: (error: unknown) => void,
   ): void {
     const { config, partitions } = this.#topic
-    if (config.durability !== 'store') return awaitAck(lane, config.name, this.flushes, recordCount, resolve, reject)
+    if (config.durability !== 'store' && this.#altered !== 'store')
+      return awaitAck(lane, config.name, this.flushes, recordCount, resolve, reject)
     const shared = new SharedPartition(this.#client.memory, partitions[lane.partition].slot)
     // Check `awaitsStore` again: lowering the topic's durability acknowledges waiting appends before they are in the store.
     const resolveStored = (ack: Ack): void => resolve(shared.awaitsStore ? { ...ack, durability: 'store' } : ack)
@@ -197,7 +203,19 @@ export class ProducerLanes {
 
   /** Applies a change of the topic's durability to the open lanes. */
   applyDurability(): void {
-    this.#level = durabilityLevel(this.#topic.config.durability)
+    this.#setLevel(durabilityLevel(this.#topic.config.durability))
+  }
+
+  /** Call before an append, so that its acknowledgement reports a durability that another thread or process has made stricter. */
+  noticeDurability(): void {
+    const altered = this.#first.alteredDurability
+    if (altered === this.#altered || altered === undefined) return
+    this.#altered = altered
+    this.#setLevel(Math.max(this.#level, durabilityLevel(altered)))
+  }
+
+  #setLevel(level: number): void {
+    this.#level = level
     for (const lane of this.records.lanes) {
       if (lane === undefined || lane.level === this.#level) continue
       lane.publish()

@@ -294,6 +294,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     let captured: CapturedAppend<PreparedValue | null>
     try {
       signal?.throwIfAborted()
+      this.#lanes.noticeDurability()
       if (this.#maySendNow() && this.#records.send(value, options))
         return this.#awaitAck(this.#records.lastLane, 1, resolve, reject)
       captured = this.#records.capture(value, options)
@@ -346,6 +347,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
         'appendSync was called while this producer is encoding another value, which would deadlock; call it later',
         { field: 'value' },
       )
+    this.#lanes.noticeDurability()
     while (this.#records.hasQueuedAppends || this.#isBlocked || !this.#records.send(value, options))
       this.#backpressure.block()
     const lane = this.#records.lastLane
@@ -370,6 +372,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       const records = copyValues(values)
       if (records.length === 0) return resolve([])
       if (isFirst) this.#takeTurn()
+      this.#lanes.noticeDurability()
       const send = (batch: readonly unknown[], common: RecordOptions, codec?: ValueCodec): boolean => {
         signal?.throwIfAborted()
         const lane = this.#records.sendBatch(batch, common, codec)

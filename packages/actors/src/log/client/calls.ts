@@ -89,6 +89,16 @@ export interface OpenedProducer {
   losses?: number[]
 }
 
+/**
+ * Appends travel in lanes, so they can overtake a request for the ends that was made before them. The caller therefore counts up a word in
+ * shared memory, and the answer leaves out the batches that were sent after that.
+ */
+export interface EndMark {
+  number: number
+  /** Whether reading starts at the ends. The answer then waits for those of these batches that are in flight, to learn their offsets. */
+  isStart: boolean
+}
+
 /** Calls that any thread can make to the host. */
 export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** With `create: false`, rejects with `UNKNOWN_TOPIC` instead of creating the topic. */
@@ -129,7 +139,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** Replaces `fill` and `ahead` for a remote log. */
   fetch?: (request: FetchRequest) => Promise<FillReply>
   /** For a remote log: the end offsets of the topic's partitions, or of one, as of the call. Later acknowledgements are not included. */
-  ends?: (topic: string, partition?: number) => Promise<number[]>
+  ends?: (topic: string, partition?: number, mark?: EndMark) => Promise<number[]>
   /** For a remote log: its nodes and replicas. */
   clusterState?: () => Promise<SentClusterState | undefined>
   /** For a remote log: the module that backs it up. */

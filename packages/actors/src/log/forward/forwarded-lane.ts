@@ -13,7 +13,7 @@ import {
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
-import { LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
+import { HEADER_END_MARKS_AT, LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { encodeDenial, encodeOwnerTimeout, encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
 import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
@@ -22,6 +22,7 @@ import type { BeforeSend, Destination, DistantPartition, PartitionEnds } from '.
 import type { Machine } from '../shared/machine.js'
 import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
 import { CHECKED } from './loss-watch.js'
+import { isSince } from './marked-appends.js'
 
 /** The limit on bytes in flight per lane. Any more would only queue up at the node. */
 const BYTES_MAX = 4 * 1024 * 1024
@@ -41,7 +42,17 @@ interface SentBatch {
   recordCount: number
   /** Whether the batch was at the head of the lane when it was sent. */
   isFirst: boolean
+  mark: number
   outcome: number | undefined
+}
+
+/** A batch that has been sent at least once. */
+interface Doubt {
+  /** The attempts that may have stored it. */
+  attempts: number
+  /** The latest `EndMark` when it was first sent. */
+  mark: number
+  onSettled?: (() => void)[]
 }
 
 export interface ForwardedLaneOptions {
@@ -58,6 +69,8 @@ export interface ForwardedLaneOptions {
   isResumed: boolean
   /** All records below this offset are acknowledged. Called before any producer is notified. */
   onAcknowledged: (offset: number) => void
+  /** Called with a batch's offset, and the latest `EndMark` when it was first sent. */
+  onStored?: (mark: number, offset: number) => void
   /** See `ProducedBatch.onEnds`. */
   onEnds?: (ends: PartitionEnds) => void
   /** The current count of the losses that concern the lane's batches. */
@@ -86,7 +99,7 @@ export class ForwardedLane {
   #isPausing = false
   /** Set during the pause before a resend. */
   #backoff: Timer | undefined
-  #doubts: { attempts: number }[] = []
+  #doubts: Doubt[] = []
   /** The timeout of the batch at the head of the lane. */
   readonly #limit: TimeLimit
   #isCheckScheduled = false
@@ -100,7 +113,7 @@ export class ForwardedLane {
     this.lane.settleAll()
     if (!options.isResumed) return
     const left = this.#fromHead()
-    for (left.refresh(); left.next() >= 0; ) this.#doubts.push({ attempts: 1 })
+    for (left.refresh(); left.next() >= 0; ) this.#doubts.push({ attempts: 1, mark: 0 })
   }
 
   #fromHead(): LaneReader {
@@ -110,6 +123,15 @@ export class ForwardedLane {
 
   get isIdle(): boolean {
     return this.#doubts.length === 0 && !this.#ahead.refresh()
+  }
+
+  /** Resolves when the batches that are in flight now, and were first sent since the mark, are settled. */
+  whenSettled(mark: number): Promise<void> | undefined {
+    const last = this.#doubts.at(-1)
+    if (last === undefined || !isSince(last.mark, mark)) return undefined
+    return new Promise((resolve) => {
+      last.onSettled = [...(last.onSettled ?? []), resolve]
+    })
   }
 
   /** Sends published batches, up to the limit on bytes in flight. */
@@ -137,20 +159,21 @@ export class ForwardedLane {
   readonly #beforeSend: BeforeSend = () => this.#options.beforeSend?.()?.then(() => Promise.reject(CHECKED))
 
   #sendOne(region: Region, at: number): void {
+    const { memory, machine, destination, place, onEnds } = this.#options
+    const sent = this.#sent
+    if (this.#doubts.length === 0) this.#limit.restart(machine.nowMs())
+    this.#doubts[sent.length] ??= { attempts: 0, mark: Atomics.load(memory.words, HEADER_END_MARKS_AT) }
+    const doubt = this.#doubts[sent.length]
     const batch: SentBatch = {
       bytes: batchLength(region, at),
       recordCount: batchRecordCount(region, at),
       isFirst: this.#sent.length === 0,
+      mark: doubt.mark,
       outcome: undefined,
     }
-    const sent = this.#sent
     sent.push(batch)
     this.#bytes += batch.bytes
     stampBatch(region, at, UNSTAMPED)
-    if (this.#doubts.length === 0) this.#limit.restart(this.#options.machine.nowMs())
-    this.#doubts[sent.length - 1] ??= { attempts: 0 }
-    const doubt = this.#doubts[sent.length - 1]
-    const { destination, place, onEnds } = this.#options
     const produced = {
       batch: region.view(at, batch.bytes),
       isFirst: batch.isFirst,
@@ -223,7 +246,10 @@ export class ForwardedLane {
     batch.outcome = outcome
     if (outcome >= 0) {
       this.#retries = 0
-      if (Number.isInteger(outcome)) this.#options.onAcknowledged(outcome + batch.recordCount)
+      if (Number.isInteger(outcome)) {
+        this.#options.onStored?.(batch.mark, outcome)
+        this.#options.onAcknowledged(outcome + batch.recordCount)
+      }
     }
     if (batch !== this.#sent[0]) return
     const { lane } = this
@@ -232,7 +258,7 @@ export class ForwardedLane {
       this.#takeFirst(first.outcome)
       this.#bytes -= first.bytes
       this.#sent.shift()
-      this.#doubts.shift()
+      settled(this.#doubts.shift())
     }
     this.#limit.restart(this.#options.machine.nowMs())
     lane.release()
@@ -288,8 +314,12 @@ export class ForwardedLane {
   refuseAll(outcome: number): void {
     this.#sent = []
     this.#bytes = 0
-    this.#doubts = []
+    for (const doubt of this.#doubts.splice(0)) settled(doubt)
     this.lane.refuseAll(outcome)
     this.#ahead = this.#fromHead()
   }
+}
+
+function settled(doubt: Doubt | undefined): void {
+  if (doubt?.onSettled !== undefined) for (const resolve of doubt.onSettled) resolve()
 }

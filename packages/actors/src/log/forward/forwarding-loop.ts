@@ -24,7 +24,7 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SlotBits, setBit } from '../../runtime/memory/slot-bits.js'
-import type { FetchRequest } from '../client/calls.js'
+import type { EndMark, FetchRequest } from '../client/calls.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
@@ -50,6 +50,7 @@ import { ReadyBits } from '../write/ready-bits.js'
 import { ForwardedLane } from './forwarded-lane.js'
 import { GrowthWatch, type WatchedTopic } from './growth-watch.js'
 import { type CheckedTopic, LossWatch } from './loss-watch.js'
+import { MarkedAppends } from './marked-appends.js'
 import type { ForwardedPartition, ForwardingCalls } from './messages.js'
 import { OversizedBatchCache } from './oversized-batch-cache.js'
 import { ANSWERS_MAX, TailCache } from './tail-cache.js'
@@ -68,6 +69,7 @@ interface OpenPartition {
   shared: SharedPartition
   topic: WatchedTopic
   checked: CheckedTopic
+  marked: MarkedAppends
   /** While the partition's end is being watched: its count of losses when that began. */
   followedAt: number | undefined
   /** Wakes the fetches that are waiting for the partition's end to advance. */
@@ -147,7 +149,7 @@ export class ForwardingLoop {
     open: (place) => this.#open(place),
     close: async (slot) => this.#close(slot),
     stop: () => this.#stop(),
-    refresh: (slots) => Promise.all(slots.map((slot) => this.#refresh(slot))),
+    refresh: (slots, mark) => Promise.all(slots.map((slot) => this.#refresh(slot, mark))),
     checkLosses: (slot) => this.#losses.check(this.#require(slot).checked),
     fetch: (request) => this.#fetch(request),
     deleteTopic: (name) => this.#options.destination.deleteTopic(name),
@@ -218,6 +220,7 @@ export class ForwardingLoop {
       shared,
       topic,
       checked: this.#losses.opened(place),
+      marked: new MarkedAppends(),
       followedAt: undefined,
       waiting: new Set(),
       credit: ANSWERS_MAX,
@@ -265,6 +268,7 @@ export class ForwardingLoop {
         if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
           this.#ends(partition, 0).catch(() => {})
       },
+      onStored: (mark, offset) => partition.marked.add(mark, offset),
       onEnds: (ends) => this.#moveEnds(partition, ends),
       losses: partition.place.topic === CURSOR_TOPIC ? () => logLosses(memory) : () => partition.shared.losses,
       beforeSend: () => this.#losses.beforeChange(partition.checked),
@@ -327,6 +331,7 @@ export class ForwardingLoop {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
     this.#dropBatches(partition)
+    partition.marked = new MarkedAppends()
     wakeAll(partition.waiting)
     // After a failure, the next read asks again.
     this.#refresh(slot).catch(() => {})
@@ -366,13 +371,18 @@ export class ForwardingLoop {
     if (partition.shared.raiseFirstOffset(first)) partition.shared.signal()
   }
 
-  async #refresh(slot: number): Promise<PartitionEnds> {
+  async #refresh(slot: number, mark?: EndMark): Promise<PartitionEnds> {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return { first: 0, next: 0 }
     const ends = await this.#ends(partition)
     this.#dropBatches(partition)
     this.#moveEnds(partition, ends)
-    return ends
+    if (!mark) return ends
+    const { losses } = partition.shared
+    const lanes = mark.isStart ? [...this.#lanes.values()].filter(({ lane }) => lane.slot === slot) : []
+    await Promise.all(lanes.map((lane) => lane.whenSettled(mark.number)))
+    if (partition.shared.losses !== losses) return this.#refresh(slot, mark)
+    return { ...ends, next: partition.marked.before(mark.number, ends.next) }
   }
 
   async #heartbeat(member: DistantMember, client: number): Promise<Attendance | undefined> {

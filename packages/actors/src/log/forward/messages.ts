@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { PartitionSize } from '@walrus-log/core'
 import type { SharedBuffers } from '../../runtime/memory/shared-memory.js'
-import type { FetchRequest } from '../client/calls.js'
+import type { EndMark, FetchRequest } from '../client/calls.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
 import type { FillReply } from '../pool/tasks.js'
 import type { SentClusterState } from '../shared/cluster-state.js'
@@ -49,7 +49,7 @@ export interface ForwardingCalls
   /** See `Destination.attend`. `client` is the slot of the member's thread. */
   attend(member: DistantMember, client: number): Promise<Attendance | undefined>
   /** Catches up with the records acknowledged before the call, and returns the ends of each partition. */
-  refresh(slots: readonly number[]): PartitionEnds[]
+  refresh(slots: readonly number[], mark?: EndMark): PartitionEnds[]
   /** Resolves once any loss in the partition's topic before the current owner of a shared log has been noted. */
   checkLosses(slot: number): void
   clusterState(): SentClusterState | undefined

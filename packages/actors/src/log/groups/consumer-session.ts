@@ -8,6 +8,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { currentPartitions } from '../client/added-partitions.js'
+import { endsAtCall } from '../client/ends-at-call.js'
 import type { Membership, Release } from '../client/group-messages.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
@@ -72,7 +73,11 @@ export class ConsumerSession<Value> {
     const { client, topic, from } = options
     if (from !== 'end' || client.isReadOnly) return
     // If the ends are unknown, the group starts at each partition's end at the time of assignment.
-    if (client.isForwarded) this.#ends = client.control.ends!(topic.config.name).catch(() => undefined)
+    if (client.isForwarded)
+      this.#ends = endsAtCall(client, topic, undefined, true)().then(
+        ({ nexts }) => nexts,
+        () => undefined,
+      )
     else this.#ends = highWatermarks(client, topic.partitions)
   }
 

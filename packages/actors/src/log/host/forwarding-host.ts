@@ -24,6 +24,7 @@ import {
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
+  EndMark,
   FetchRequest,
   OpenedProducer,
   OpenProducerRequest,
@@ -224,6 +225,7 @@ export class ForwardingHost implements LogHost {
     await this.#grow(config.name, config.createdMs, config.partitions, ends)
     place.config = { ...place.config, ...config, partitions: place.partitions.length }
     this.onConfigured(place)
+    new SharedPartition(this.memory, place.partitions[0].slot).alteredDurability = config.durability
     return place
   }
 
@@ -323,15 +325,15 @@ export class ForwardingHost implements LogHost {
     await this.ends(topic, partition)
   }
 
-  async ends(topic: string, partition?: number): Promise<number[]> {
+  async ends(topic: string, partition?: number, mark?: EndMark): Promise<number[]> {
     const place = this.#topics.get(topic)
     const only = partition === undefined ? undefined : place?.partitions[partition]
-    if (only !== undefined) return (await this.#calls.refresh([only.slot])).map(({ next }) => next)
-    const ends = await this.#calls.refresh(place?.partitions.map(({ slot }) => slot) ?? [])
+    if (only !== undefined) return (await this.#calls.refresh([only.slot], mark)).map(({ next }) => next)
+    const ends = await this.#calls.refresh(place?.partitions.map(({ slot }) => slot) ?? [], mark)
     const count = Math.max(0, maxOf(ends.map(({ partitions = 0 }) => partitions)))
     if (place === undefined || count <= ends.length) return ends.map(({ next }) => next)
     await this.#grow(topic, place.config.createdMs, count)
-    return this.ends(topic, partition)
+    return this.ends(topic, partition, mark)
   }
 
   recheck(topic: string): Promise<void> {

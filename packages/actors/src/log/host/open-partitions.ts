@@ -77,6 +77,7 @@ export class OpenPartitions {
   async setDurability(places: readonly PartitionPlace[], durability: Durability): Promise<void> {
     if (durability === 'store') for (const { slot } of places) this.#store?.awaiting.add(slot)
     await Promise.all(places.map(({ writer, slot }) => this.#writers[writer].setDurability(slot, durability)))
+    new SharedPartition(this.#memory, places[0].slot).alteredDurability = durability
   }
 
   /** Settles the partitions' batches in flight and closes their files. */

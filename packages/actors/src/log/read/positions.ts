@@ -15,9 +15,12 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
+import { currentPartitions } from '../client/added-partitions.js'
+import { endsAtCall } from '../client/ends-at-call.js'
 import type { LogClient } from '../client/log-client.js'
 import { retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
+import { SharedPartition } from '../shared/shared-partition.js'
 import { codecOf } from '../values/codec.js'
 import { Batch } from './batch.js'
 import type { Gap } from './gap.js'
@@ -89,14 +92,21 @@ export function readFromPositions<Value>(
   return readChecked(client, topic, access, { ...options, from: 'start' }, positions, ends)
 }
 
-/** Returns a function for the ends of the partitions: at this call, or if another process writes them, at that one. */
+/** Returns a function for the ends of the partitions: at this call, or in a read-only log, at that one. */
 function endsOf(client: LogClient, topic: TopicPlace, { partition }: ReaderOptions): () => Promise<number[]> {
   const { name } = topic.config
   const known = (): number[] => highWatermarks(client, choosePartitions(topic, partition))
   const ends = known()
+  if (!client.isForwarded) return async () => (client.isReadOnly ? client.control.refresh(name).then(known) : ends)
+  const fetchEnds = endsAtCall(client, topic, partition, true)
   return async () => {
-    if (client.isForwarded) return client.control.ends!(name, partition)
-    return client.hasOtherWriters ? client.control.refresh(name).then(known) : ends
+    const { nexts, losses } = await fetchEnds()
+    // The positions get their epochs from the current history, so they must not pass a loss since the call.
+    return nexts.map((next, index) => {
+      const at = partition ?? index
+      const shared = new SharedPartition(client.memory, currentPartitions(client.memory, topic)[at].slot)
+      return shared.losses === (losses[at] ?? 0) ? next : Math.min(next, shared.lostFrom(losses[at] ?? 0))
+    })
   }
 }
 

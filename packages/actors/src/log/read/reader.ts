@@ -3,11 +3,12 @@ import { type FileSystem, isDate, offsetInAll, WalrusError, whenAborted } from '
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import { currentPartitions } from '../client/added-partitions.js'
+import { endsAtCall, type FetchedEnds } from '../client/ends-at-call.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage, retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import { partitionLosses, replacedRecordsError } from '../shared/losses.js'
+import { replacedRecordsError } from '../shared/losses.js'
 import type { ConsumeTo, FilledReadOptions } from '../shared/options.js'
 import { readDenial } from '../shared/shared-denials.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
@@ -153,12 +154,21 @@ export function readStored<Value>(
   starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const places = choosePartitions(topic, options.partition)
-  // Another process's high watermarks have to be fetched, which happens at the first pull.
+  // A read-only log looks up the high watermarks at the first pull.
   const ends = client.hasOtherWriters ? undefined : highWatermarks(client, places)
+  const fetchEnds = client.isForwarded ? remoteEnds(client, topic, options) : undefined
   const buffered: Buffered<Value> = { take: () => undefined }
-  return withBufferedValues(readPlaces<Value>({ client, topic, access, places, ends, starts, buffered }, options), () =>
-    buffered.take(),
+  return withBufferedValues(
+    readPlaces<Value>({ client, topic, access, places, ends, fetchEnds, starts, buffered }, options),
+    () => buffered.take(),
   )
+}
+
+/** A read that neither starts nor stops at the ends asks for them at its first pull. */
+function remoteEnds(client: LogClient, topic: TopicPlace, options: ReaderOptions): () => Promise<FetchedEnds> {
+  const { partition, from, follow } = options
+  const ask = () => endsAtCall(client, topic, partition, from === 'end')
+  return follow && from !== 'end' ? () => ask()() : ask()
 }
 
 interface ReadCall<Value> {
@@ -168,6 +178,7 @@ interface ReadCall<Value> {
   places: PartitionPlace[]
   /** The high watermark of each of `places` at the time of the call. */
   ends: number[] | undefined
+  fetchEnds: (() => Promise<FetchedEnds>) | undefined
   starts: Starts | undefined
   buffered: Buffered<Value>
 }
@@ -179,7 +190,7 @@ interface Buffered<Value> {
 }
 
 async function* readPlaces<Value>(
-  { client, topic, access, places: known, ends, starts, buffered }: ReadCall<Value>,
+  { client, topic, access, places: known, ends, fetchEnds, starts, buffered }: ReadCall<Value>,
   options: ReaderOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { signal, follow, leaving } = options
@@ -204,14 +215,15 @@ async function* readPlaces<Value>(
       retryThroughOutage(client, () => follow, attempt),
     )
   }
-  // After a rescue, a partition may end before the high watermark that this process has seen.
-  const clusterEnds = client.isForwarded ? await ask(() => control.ends!(name, options.partition)) : undefined
-  if (clusterEnds === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
+  const fetched = fetchEnds && (await ask(fetchEnds))
+  if (fetched === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
   const fs = isMainThread || options.readAhead === true ? undefined : access.fs
   const readsAll = options.partition === undefined
   const places = readsAll && ends === undefined ? currentPartitions(client.memory, topic) : known
-  const nexts = ends ?? places.map((place, index) => clusterEnds?.[index] ?? highWatermark(client, place))
-  const losses = partitionLosses(client.memory, places)
+  // A partition that was added after the call had no records then.
+  const endOf = ({ slot }: PartitionPlace, index: number): number =>
+    fetched!.nexts[index] ?? readFirstOffset(client.memory, slot)
+  const nexts = ends ?? (fetched === undefined ? highWatermarks(client, places) : places.map(endOf))
   // Reads with `positions`, journals and entities detect lost records themselves, and need no rescue watch.
   const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
   const rescues = isWatched ? new RescueWatch(client, topic) : undefined
@@ -229,7 +241,7 @@ async function* readPlaces<Value>(
   const readers = places.map((place, index) => {
     const own = starts?.get(place.partition)
     const start = startOf(client, name, place, own ?? options.from, nexts[index], own === undefined ? nexts : [])
-    return readerOf(place, start, follow ? Infinity : nexts[index], losses[index])
+    return readerOf(place, start, follow ? Infinity : nexts[index], fetched?.losses[place.partition])
   })
   /** Replaces a reader whose partition has lost records. Throws if the read includes any of them. */
   const replace = (reader: PartitionReader<Value>, lostFrom: number): void => {

@@ -14,6 +14,7 @@ import type { LogClient } from '../client/log-client.js'
 import { unlessAbortedInOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
+import { partitionLosses, replacedRecordsError } from '../shared/losses.js'
 import { abortSignal, type ConsumeTo, endPosition } from '../shared/options.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
 import { clusterSlices, type ScanRange } from './cluster-slices.js'
@@ -85,6 +86,15 @@ export async function scanTopic<Part>(
   if (client.hasOtherWriters) await unlessAbortedInOutage(client, signal, client.control.refresh(topic.config.name))
   signal?.throwIfAborted()
   const ranges: ScanRange[] = []
+  const losses = partitionLosses(client.memory, topic.partitions)
+  /** Otherwise the result would mix records from before and after a loss. */
+  const requireNoLoss = (): void => {
+    for (const { place, offsetTo } of client.isForwarded ? ranges : []) {
+      const [shared, known] = [new SharedPartition(client.memory, place.slot), losses[place.partition]]
+      if (shared.losses !== known && shared.lostFrom(known) < offsetTo)
+        throw replacedRecordsError(topic.config.name, place.partition, shared.lostFrom(known), offsetTo)
+    }
+  }
   for (const place of places) {
     const find = (at: ConsumeTo): Promise<number> =>
       unlessAbortedInOutage(client, signal, offsetAt(client, topic, place.partition, at, fileSystem))
@@ -154,7 +164,10 @@ export async function scanTopic<Part>(
         })
       if (!reply.ok) {
         const error = decodeError(reply.error)
-        throw reply.isUsers ? scanFailed(url, error) : await readFailed(client, topic, slice, error)
+        if (reply.isUsers) throw scanFailed(url, error)
+        const failure = await readFailed(client, topic, slice, error)
+        requireNoLoss()
+        throw failure
       }
       const { part } = reply as Extract<ScanReply, { part: unknown }>
       // The map function returns undefined if it has no result for a slice.
@@ -163,6 +176,7 @@ export async function scanTopic<Part>(
     })
     await Promise.race([scanned, aborted])
     isDone = true
+    requireNoLoss()
     return total
   } finally {
     Atomics.store(stopped, 0, 1)

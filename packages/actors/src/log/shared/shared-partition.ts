@@ -1,12 +1,13 @@
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
-import { systemErrorCode } from '@walrus-log/core'
+import { type Durability, systemErrorCode } from '@walrus-log/core'
 import { blockWhile, notifyAll, ring } from '../../runtime/lanes/doorbell.js'
 import {
   PARTITION_AWAITS_STORE_AT,
   PARTITION_DELETED_AT,
   PARTITION_DENIAL_AT,
   PARTITION_DENIALS_AT,
+  PARTITION_DURABILITY_AT,
   PARTITION_DURABLE_AT,
   PARTITION_DURABLE_SELECT_AT,
   PARTITION_FIRST_OFFSET_AT,
@@ -60,6 +61,8 @@ export interface SyncWaitLimit {
 
 /** How often `holdForFailure` checks whether the writer has handed the sync state over instead of releasing it. */
 const HANDOVER_POLL_MS = 10
+/** By the value of `PARTITION_DURABILITY`. */
+const DURABILITIES = [undefined, 'none', 'os', 'disk', 'store'] as const
 
 /**
  * The only accessor of a partition's words in shared memory. An instance stores just their position, so each thread creates its own, and
@@ -296,6 +299,16 @@ export class SharedPartition {
 
   set lossEpoch(epoch: number) {
     Atomics.store(this.#memory.words, this.#at + PARTITION_LOSS_EPOCH_AT, epoch + 1)
+  }
+
+  /** The topic's latest durability, if it has been altered while open. `{ everyMs }` counts as `'os'`. The read is not atomic. */
+  get alteredDurability(): Durability | undefined {
+    return DURABILITIES[this.#memory.words[this.#at + PARTITION_DURABILITY_AT]]
+  }
+
+  set alteredDurability(durability: Durability) {
+    const word = DURABILITIES.indexOf(typeof durability === 'string' ? durability : 'os')
+    Atomics.store(this.#memory.words, this.#at + PARTITION_DURABILITY_AT, word)
   }
 
   /** Whether `next` may have been set. The read is not atomic, because producers check this for each record. */

@@ -49,6 +49,8 @@ export const HEADER_SHARED_TIMEOUT_MS_AT = 11
 export const HEADER_SHUTDOWN_AT = 12
 /** Incremented by the forwarding thread after `PARTITION_LOSSES` of any partitions. The thread then rings every client's doorbell. */
 export const HEADER_LOSSES_AT = 16
+/** Incremented by any thread before it asks for a remote topic's ends. The forwarding thread reads it when it first sends a batch. */
+export const HEADER_END_MARKS_AT = 17
 /** Number of the host's own client slot. */
 export const HOST_CLIENT = 0
 
@@ -219,6 +221,8 @@ export const PARTITION_LOSS_EPOCH_AT = 3 * LINE_WORDS + 11
  */
 export const PARTITION_NEXT_SLOT_AT = 3 * LINE_WORDS + 16
 export const PARTITION_NEXT_WRITER_AT = 3 * LINE_WORDS + 17
+/** Not 0 once the topic's durability has been altered: see `SharedPartition.alteredDurability`. Written by the host, and read for every append. */
+export const PARTITION_DURABILITY_AT = 3 * LINE_WORDS + 18
 export const PARTITION_WORDS = 4 * LINE_WORDS
 
 // A lane's slot. A lane connects one producer to one partition's writer.

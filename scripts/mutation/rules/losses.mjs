@@ -1,0 +1,50 @@
+// Mutation rules for a process that outlives a shortened log, and for ends that apply to the time of a call.
+
+import { foundIn } from './world-rule.mjs'
+
+const shortened = foundIn('shared/shortened', 'losses: ')
+const timeOfCall = foundIn('shared/time-of-call', 'ends: ')
+
+/** @type {import('./world-rule.mjs').WorldRule[]} */
+export const LOSS_RULES = [
+  shortened('a group gets the new records', 'a new divergence counts as a loss', [
+    'log/forward/loss-watch',
+    '«shared.noteLoss(loss.offset)»',
+    'undefined',
+  ]),
+  shortened('its late commit moves no cursor', 'a commit waits for the check of a new owner', [
+    'log/forward/loss-watch',
+    'return «this.#beforeCommit()»',
+    'undefined',
+  ]),
+  shortened('its late commit moves no cursor', 'a cursor from before a loss is not committed', [
+    'log/shared/losses',
+    '«Math.floor(local / GENERATIONS) === losses»',
+    'true',
+  ]),
+  shortened('an idempotent producer fails', "a producer's sequences end at a loss", [
+    'log/forward/forwarded-lane',
+    'if («this.#hasDiverged»)',
+    'false',
+  ]),
+  shortened('a trim that is repeated', 'a trim is not repeated after a loss', [
+    'log/forward/forwarding-loop',
+    '«Promise.reject(staleTrimError(place.topic))»',
+    'undefined',
+  ]),
+  shortened('a read past the loss fails', 'a reader does not continue past lost offsets', [
+    'log/read/reader',
+    'if («end > lostFrom»)',
+    'false',
+  ]),
+  timeOfCall('between the call and the first pull', 'they are fetched at the call', [
+    'log/client/ends-at-call',
+    '«void ask()»',
+    'undefined',
+  ]),
+  timeOfCall('an append that overtakes it', 'they wait for later appends that are in flight', [
+    'log/forward/forwarding-loop',
+    '«lane.whenSettled(mark.number)»',
+    'undefined',
+  ]),
+]
