@@ -184,9 +184,9 @@ export class Maintenance {
   /** Removes the records before an offset or a time. Resolves to the new first offset. */
   trim(slot: number, before: number | { timestampMs: number }): Promise<number> {
     const watched = this.#watched.get(slot)
-    if (watched === undefined || this.#isClosed) {
-      return Promise.reject(new WalrusError('CLOSED', 'the log or the topic is closed; open it again'))
-    }
+    if (this.#isClosed) return Promise.reject(new WalrusError('CLOSED', 'the log is closed; open it again'))
+    if (watched === undefined)
+      return Promise.reject(new WalrusError('UNKNOWN_TOPIC', 'the topic was deleted; check the list of topics'))
     // Interrupt any running rewrite, which will be repeated after the trim.
     watched.rewriting.stop()
     const trimmed = watched.runs.then(async () => {
