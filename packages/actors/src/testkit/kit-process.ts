@@ -4,7 +4,6 @@ import { claimClient, LogClient, openClient } from '../log/client/log-client.js'
 import { ForwardingLoop } from '../log/forward/forwarding-loop.js'
 import type { ForwardedPartition } from '../log/forward/messages.js'
 import { answerAttachedThreads } from '../log/host/answer-threads.js'
-import { ForwardingHost } from '../log/host/forwarding-host.js'
 import { LargeBatches } from '../log/lanes/large-batches.js'
 import type { Destination } from '../log/shared/destination.js'
 import { type Machine, thisMachine } from '../log/shared/machine.js'
@@ -20,6 +19,7 @@ import { LazyWalrus } from '../walrus/lazy-walrus.js'
 import { checkOpenOptions, type OpenOptions } from '../walrus/open-options.js'
 import { OpenWalrus } from '../walrus/open-walrus.js'
 import type { Walrus } from '../walrus/walrus.js'
+import { KitHost } from './kit-host.js'
 import { memoryDestination, notInKitError } from './memory-destination.js'
 import type { MemoryLog } from './memory-log.js'
 import { simulatedChannel } from './simulated-port.js'
@@ -38,7 +38,7 @@ const load = (url: string): Promise<unknown> => loadPart(() => loadModule(url))
 export class KitProcess {
   readonly walrus: Walrus
   readonly #thread: VirtualThread
-  readonly #host: ForwardingHost
+  readonly #host: KitHost
   readonly #system: SystemHost
   #isKilled = false
 
@@ -48,7 +48,8 @@ export class KitProcess {
     const memory = SharedMemory.allocate(options.laneBytesMax)
     const machine = { ...thisMachine, after: thread.after }
     const start = (writer: WriterStart<ForwardedPartition>) => this.#forward(writer, log, machine)
-    const host = new ForwardingHost({ memory, name: 'the test kit', start, machine, onEvent })
+    const host = new KitHost({ memory, name: 'the test kit', start, machine, onEvent })
+    log.onStored = (records, bytes) => host.count(records, bytes)
     const client = new LogClient(memory, claimClient(memory), host, undefined, machine)
     host.begin(client)
     openClient(memory, client.client)

@@ -12,7 +12,7 @@ import {
 } from '@walrus-log/core'
 import type { DistantPartition } from '../log/shared/destination.js'
 import { deletedTopicError, unknownTopicError } from '../log/shared/errors.js'
-import { MemoryPartition } from './memory-partition.js'
+import { MemoryPartition, type OnStored } from './memory-partition.js'
 
 export interface MemoryTopic {
   config: TopicConfig
@@ -21,6 +21,7 @@ export interface MemoryTopic {
 
 /** The topics of a kit, including the hidden ones. They survive simulated crashes. Retention and compaction remove nothing. */
 export class MemoryLog {
+  onStored: OnStored | undefined
   readonly #topics = new Map<string, MemoryTopic>()
   #createdMs = 0
 
@@ -59,16 +60,20 @@ export class MemoryLog {
     // The creation time distinguishes a recreated topic from the old one, so it must increase even if the clock has not moved.
     this.#createdMs = Math.max(Date.now(), this.#createdMs + 1)
     const config = newTopicConfig(name, request, { durability: 'disk', createdMs: this.#createdMs })
-    const topic = { config, partitions: Array.from({ length: config.partitions }, () => new MemoryPartition()) }
+    const topic = { config, partitions: Array.from({ length: config.partitions }, () => this.#newPartition()) }
     this.#topics.set(name, topic)
     return topic
+  }
+
+  #newPartition(): MemoryPartition {
+    return new MemoryPartition((records, bytes) => this.onStored?.(records, bytes))
   }
 
   alter(name: string, request: TopicRequest, createdMs: number): TopicConfig {
     const topic = this.find(name, createdMs)
     if (topic === undefined) throw deletedTopicError(name)
     topic.config = alteredTopicConfig(topic.config, request, topic.config.owner ?? undefined)
-    while (topic.partitions.length < topic.config.partitions) topic.partitions.push(new MemoryPartition())
+    while (topic.partitions.length < topic.config.partitions) topic.partitions.push(this.#newPartition())
     return topic.config
   }
 

@@ -29,6 +29,9 @@ const fenced = (): WalrusError =>
   new WalrusError('PRODUCER_FENCED', 'a newer producer has this producerId; close this one')
 const endOf = (batch: Region): number => batchBaseOffset(batch, 0) + batchRecordCount(batch, 0)
 
+/** Called for each batch that is stored. */
+export type OnStored = (records: number, bytes: number) => void
+
 /** The batches of one partition, in their on-disk form. Each is durable as soon as it is appended. */
 export class MemoryPartition {
   readonly producers = new ProducerTable()
@@ -36,6 +39,11 @@ export class MemoryPartition {
   #first = 0
   #next = 0
   #wakes: (() => void)[] = []
+  readonly #onStored: OnStored
+
+  constructor(onStored: OnStored) {
+    this.#onStored = onStored
+  }
 
   get ends(): PartitionEnds {
     return { first: this.#first, next: this.#next }
@@ -64,6 +72,7 @@ export class MemoryPartition {
     noteBatch(this.producers, batch, 0, offset)
     this.#batches.push(batch)
     this.#next += count
+    this.#onStored(count, bytes.length)
     this.wake()
     return offset
   }

@@ -1,0 +1,49 @@
+import type { LogClient } from '../log/client/log-client.js'
+import type { TopicPlace } from '../log/client/place.js'
+import { ForwardingHost } from '../log/host/forwarding-host.js'
+import { SharedPartition } from '../log/shared/shared-partition.js'
+import {
+  COUNTER_BATCHES,
+  COUNTER_BYTES,
+  COUNTER_RECORDS,
+  HEADER_STORE_AT,
+  STORE_OPEN,
+  WRITER_COUNTERS_AT,
+  writerAt,
+} from '../runtime/memory/layout.js'
+
+/** The position of the only writer's counters among the doubles. */
+const COUNTERS_AT = (writerAt(0) + WRITER_COUNTERS_AT) >>> 1
+
+/** Makes a cluster's client behave like a plain log, with an object store that always has every record. */
+export class KitHost extends ForwardingHost {
+  #client!: LogClient
+
+  override begin(client: LogClient): void {
+    super.begin(client)
+    this.#client = client
+    this.memory.words[HEADER_STORE_AT] = STORE_OPEN
+  }
+
+  protected override checkRequest(): void {}
+
+  protected override onConfigured({ config, partitions }: TopicPlace): void {
+    for (const place of partitions) {
+      const shared = new SharedPartition(this.memory, place.slot)
+      shared.setAwaitsStore(config.durability === 'store' ? place.writer : undefined)
+      // A waiter that never leaves keeps the end current, so `offsets()` includes transactions and scheduled records.
+      shared.addWaiter()
+      this.#client.follow(place)
+    }
+  }
+
+  async stored(): Promise<void> {}
+
+  /** Counts a stored batch, as a segment writer does. */
+  count(records: number, bytes: number): void {
+    const { doubles } = this.memory
+    doubles[COUNTERS_AT + COUNTER_RECORDS] += records
+    doubles[COUNTERS_AT + COUNTER_BYTES] += bytes
+    doubles[COUNTERS_AT + COUNTER_BATCHES]++
+  }
+}
