@@ -239,8 +239,8 @@ export class OpenWalrus extends Walrus {
   async stored(options?: CallOptions): Promise<void> {
     const client = this.#client
     client.requireWritable('stored()')
-    if (client.isInCluster) throw notOnClusterError('stored()', 'store')
-    if (!client.memory.hasStore) throw storeRequiredError('stored()', 'store')
+    if (!client.memory.hasStore)
+      throw (client.isInCluster ? notOnClusterError : storeRequiredError)('stored()', 'store')
     const signal = signalOf(options)
     await unlessAborted(signal, client.control.stored!(false))
   }

@@ -371,7 +371,8 @@ export class ForwardingHost implements LogHost {
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
 
   async topicStats(slot: TopicSlot): Promise<TopicStats> {
-    const place = this.#require(slot)
+    // As on a plain log, earlier changes of the topic come first.
+    const place = await this.#change(slot.topic, async () => this.#require(slot))
     const [groups, scheduled] = await Promise.all([
       this.groups.stats(place),
       this.#calls.scheduledCount(slot.topic, place.config.createdMs),
