@@ -46,6 +46,21 @@ test("a transaction's batches reach the coordinator in order, and it commits aft
   expect([await readAll(), await done(fetchOffset(producer.send, 'g', TOPIC))]).toEqual([['a', 'b', 'c', 'd'], 1])
 })
 
+test("a pause of the coordinator does not use up a transaction's timeout", async () => {
+  const { world, done, connect, create } = await kafkaScene(1)
+  const node = await create()
+  const client = connect(node)
+  await done(client.send('FindCoordinator', { keyType: 1, coordinatorKeys: ['writer'] }))
+  const producer = new Transactor((...args) => client.send(...args))
+  expect(await done(producer.init(10_000))).toBe('NONE')
+  expect(await done(producer.produce(TOPIC, ['a']))).toBe(0)
+  world.pause(node)
+  await world.pass(20_000)
+  world.unpause(node)
+  await world.pass(100)
+  expect(await done(producer.end(true))).toBe('NONE')
+})
+
 test('transactions wait until all nodes are upgraded, and consumers do not', async () => {
   const { world, done, sendTo, coordinator, linesWith } = await scene()
   const first = (await coordinator())!
