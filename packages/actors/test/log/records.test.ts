@@ -226,6 +226,19 @@ describe('keys', () => {
   })
 })
 
+test('the first record without a key goes to a random partition, so that short-lived processes spread theirs', async () => {
+  const walrus = logOf()
+  const [appended, transacted] = [new Set<number>(), new Set<number>()]
+  // Each topic is new to its producer, as in a new process. The chance of a false failure is 2 / 8^14.
+  for (let run = 0; run < 15 && Math.min(appended.size, transacted.size) < 2; run++) {
+    const topic = await topicOf<string>(walrus, 'utf8', 8)
+    await walrus.transaction((transaction) => transaction.append(topic, 'x'))
+    transacted.add((await readAll(topic))[0].partition)
+    appended.add((await topic.append('x')).partition)
+  }
+  expect(Math.min(appended.size, transacted.size)).toBeGreaterThan(1)
+})
+
 test('a key with a lone surrogate is rejected, because it would collide with other such keys', async () => {
   const topic = await topicOf<string>(logOf(), 'utf8')
   const producer = topic.producer()

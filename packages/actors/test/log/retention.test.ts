@@ -211,9 +211,8 @@ describe('a trim', () => {
 
   test('up to an offset applies to each partition, and empties any partition that ends before that offset', async () => {
     const topic = await logOf().topic<string>('two', { codec: 'utf8', partitions: 2 })
-    const producer = topic.producer()
-    // Batches without a key are distributed round-robin.
-    for (const count of [5, 2]) await producer.appendBatch(numbers(0, count))
+    for (const [partition, count] of [5, 2].entries())
+      await topic.producer({ partition }).appendBatch(numbers(0, count))
     await expectRefusal(topic.trim({ before: 6 }), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 5 })
     const trimmed = await topic.trim({ before: 3 })
     expect(trimmed.map(({ first, next }) => [first, next]).sort()).toEqual([

@@ -1,4 +1,4 @@
-import { invalidOption } from '@walrus-log/core'
+import { type Clock, invalidOption } from '@walrus-log/core'
 import { isBytes } from '../values/codec.js'
 
 /**
@@ -13,6 +13,11 @@ export function choosePartition(
 ): number {
   if (fixed !== undefined) return fixed
   return key === undefined ? inTurn : partitionOfKey(key, partitions)
+}
+
+/** Where a rotation begins. If it were always 0, short-lived processes would append all their records there. */
+export function randomPartition(machine: Pick<Clock, 'random'>, partitions: number): number {
+  return partitions === 1 ? 0 : Math.floor(machine.random() * partitions)
 }
 
 export function partitionAfter(partition: number, partitions: number): number {

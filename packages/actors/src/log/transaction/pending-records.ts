@@ -14,7 +14,7 @@ import {
 } from '@walrus-log/core'
 import { propagation } from '../../runtime/tracing/active-context.js'
 import { withActiveTrace } from '../../runtime/tracing/records.js'
-import { partitionAfter, partitionOfKey } from '../append/partitioner.js'
+import { partitionAfter, partitionOfKey, randomPartition } from '../append/partitioner.js'
 import { encodeRecordOptions } from '../append/record-options.js'
 import { warnOfUnknownOptions } from '../append/unknown-options.js'
 import { currentPartitions } from '../client/added-partitions.js'
@@ -33,7 +33,7 @@ const BUFFER_BYTES_MIN = 1024
 export class OutputTopic {
   readonly client: LogClient
   readonly place: TopicPlace
-  #nextPartition = 0
+  #nextPartition: number | undefined
   /** How many more records with options to let through before checking for unknown options again. */
   #unchecked = 0
   #optionChecks = 0
@@ -51,7 +51,7 @@ export class OutputTopic {
       throw invalidOption('partition', `an integer from 0 to ${length - 1} for topic ${this.place.config.name}`, given)
     }
     if (key !== undefined) return partitionOfKey(key, length)
-    const partition = this.#nextPartition
+    const partition = this.#nextPartition ?? randomPartition(this.client.machine, length)
     this.#nextPartition = partitionAfter(partition, length)
     return partition
   }
