@@ -24,6 +24,7 @@ import { CODECS } from '../values/codec.js'
 import { type Ack, awaitAck } from './ack.js'
 import { Flushes } from './flushes.js'
 import { PartitionGrowth } from './partition-growth.js'
+import { randomPartition } from './partitioner.js'
 import { anonymousIdentity, type ProducerIdentity, ProducerName } from './producer-identity.js'
 import { RecordWriter } from './record-writer.js'
 import type { ShortLivedProducers } from './short-lived-producers.js'
@@ -97,7 +98,10 @@ export class ProducerLanes {
         return memory.isScratch ? 'none' : 'disk'
       },
       fixed: partition,
-      firstPartition: owner.shortLived?.firstPartition(topic.partitions.length),
+      firstPartition:
+        partition ??
+        owner.shortLived?.firstPartition(topic.partitions.length) ??
+        randomPartition(client.machine, topic.partitions.length),
       batchBytesMax: client.isForwarded ? CLUSTER_BATCH_BYTES_MAX : BATCH_BYTES_MAX,
       openLane: (number) => this.#openLane(number),
       requireOpen: owner.requireOpen,
