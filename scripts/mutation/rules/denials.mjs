@@ -53,7 +53,7 @@ export const DENIAL_RULES = [
   ]),
   denial("another group's commit", 'a denied commit is retried separately', [
     'log/groups/cursor-writer',
-    '«producer !== this.#producer»',
+    'if («producer !== this.#producer» ||',
     'true',
   ]),
   denial('without writing a dead letter', 'a denial does not count as a delivery attempt', [

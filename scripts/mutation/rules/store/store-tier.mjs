@@ -18,7 +18,7 @@ export const STORE_TIER_RULES = [
   ]),
   inTiered('old offsets are served', 'the partition begins where the metadata says', [
     'node/api/produce',
-    '«tier.first(partition, ends.next)»',
+    '«tier.first(partition, next)»',
     'ends.first',
   ]),
   inTiered('old offsets are served', 'a data thread forwards cold reads', [
