@@ -441,7 +441,7 @@ export const WORLD_RULES = [
   ),
   ofPrograms('a consumer is notified of its assignment', [
     'groups/coordinator/cluster-groups',
-    '«this.#links.notify(member.thread, id)»',
+    '«this.#links.notify(member.thread, id)»; for',
     'undefined',
   ]),
   ofPrograms('a release reaches the coordinator', [
@@ -462,7 +462,7 @@ export const WORLD_RULES = [
   ofPrograms('the end offset never decreases', ['forward/forwarding-loop', 'if («offset > known» ||', 'true']),
   ofPrograms('a reader can request the end offset', [
     'forward/forwarding-loop',
-    '«this.#moveEnds(partition, ends)»; return ends',
+    '«this.#moveEnds(partition, ends)»; if (!mark)',
     'undefined',
   ]),
   ofPrograms("a fetch stops at the reader's high watermark", [
