@@ -1,3 +1,4 @@
+import { simulation } from '../runtime/simulation.js'
 import type { KernelParts } from '../system/kernel/parts.js'
 
 /** Which messages a draining shard has yet to finish: some from before the drain (`earlier`), only newer ones (`later`), or none. */
@@ -22,11 +23,13 @@ export async function drain(kernel: KernelParts, shards: () => readonly Drainabl
   const { services } = kernel
   const deadlineMs = services.nowMs() + DRAIN_MS_MAX
   let untilMs = services.nowMs() + LATER_MS_MAX
-  for (;;) {
+  for (let polls = 0; ; polls++) {
     const work = shards().map((shard) => shard.drain())
     const nowMs = services.nowMs()
     if (work.includes('earlier')) untilMs = Math.min(nowMs + LATER_MS_MAX, deadlineMs)
     if (nowMs >= untilMs || work.every((open) => open === 'none')) return
-    await new Promise<void>((resolve) => kernel.setAlarm(POLL_MS, resolve))
+    const pause = new Promise<void>((resolve) => kernel.setAlarm(POLL_MS, resolve))
+    // In the test kit, messages that take no time must finish while the clock stands still.
+    await (polls === 0 ? simulation.unlessStalled(pause) : pause)
   }
 }
