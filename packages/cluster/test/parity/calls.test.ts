@@ -29,7 +29,7 @@ beforeEach(() => {
 
 describe('every call has the same outcome everywhere', () => {
   test('with valid arguments', async () => {
-    const seen = await compare(places(), async (place, see) => callInTurn(await setScene(place, 'valid'), see), {
+    const seen = await compare(places(), async ({ walrus }, see) => callInTurn(await setScene(walrus, 'valid'), see), {
       kit: { ...KIT, searchTopic: 'failed' },
     })
     expect(seen['Topic.read']).toEqual(numbers(0, 13))
@@ -50,7 +50,7 @@ describe('every call has the same outcome everywhere', () => {
   ] as const)('with %s', async ([, signal, error, exceptions]) => {
     const seen = await compare(
       places(),
-      async (place, see) => callInTurn(await setScene(place, `signal-${typeof signal}`), see, { signal }),
+      async ({ walrus }, see) => callInTurn(await setScene(walrus, `signal-${typeof signal}`), see, { signal }),
       { kit: { ...KIT, 'Walrus.stored': `rejects ${error}` } },
     )
     const refused = namesWith(seen, new RegExp(error))
@@ -61,7 +61,7 @@ describe('every call has the same outcome everywhere', () => {
     const seen = await compare(
       places(),
       async (place, see) => {
-        const scene = await setScene(place, `deleted-${by}-${isRecreated}`)
+        const scene = await setScene(place.walrus, `deleted-${by}-${isRecreated}`)
         for (const { name } of [scene.topic, scene.dead]) {
           await place[by].deleteTopic(name)
           if (isRecreated) await (await place[by].topic(name, { codec: 'json' })).appendBatch(numbers(20, 30))
@@ -83,9 +83,8 @@ describe('every call has the same outcome everywhere', () => {
   test('while the log closes, and afterwards', async () => {
     const seen = await compare(
       ownPlaces(),
-      async (place, see) => {
-        const { walrus, until } = place
-        const scene = await setScene(place, 'closed')
+      async ({ walrus }, see) => {
+        const scene = await setScene(walrus, 'closed')
         const worker = scene.dead.consumer('interrupted')
         await new Promise((started) => {
           const handle = async (_record: unknown, { signal }: DeliveryContext) => {
@@ -106,7 +105,7 @@ describe('every call has the same outcome everywhere', () => {
         })
         await callInTurn(scene, (name, call) => see(`${name} while closing`, call))
         finishStop()
-        await see('Walrus.close', () => until(closing))
+        await see('Walrus.close', () => closing)
         await see('failed calls', () => worker.stats().failed)
         await callInTurn(scene, see)
         await see('Walrus.close again', () => walrus.close())

@@ -12,7 +12,6 @@ import {
 import { searchTopic } from '../../../console/dist/index.js'
 import { programUrl, valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
-import type { Place } from './places.js'
 
 export const DAY_MS = 86_400_000
 
@@ -42,7 +41,7 @@ async function toArray<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 }
 
 /** The topic `name` has the records 0 to 3. The group `idle` has handled them, except for the dead letters 1 and 2. */
-export async function setScene({ walrus, until }: Place, name: string) {
+export async function setScene(walrus: Walrus, name: string) {
   const [topic, dead, entities] = await Promise.all([
     walrus.topic<number>(name, { codec: 'json' }),
     walrus.topic<number>(`${name}.dead`, { codec: 'json' }),
@@ -64,7 +63,7 @@ export async function setScene({ walrus, until }: Place, name: string) {
   const subscription = await walrus.subscribe(`${name}.counters`, actor, { group: 'watcher', from: 'end' })
   const stored = await walrus.storedEntities(entities.topic)
   const producer = topic.producer()
-  return { walrus, until, name, topic, dead, producer, consumer, worker, stage, entities, stored, actor, subscription }
+  return { walrus, name, topic, dead, producer, consumer, worker, stage, entities, stored, actor, subscription }
 }
 
 export type Scene = Awaited<ReturnType<typeof setScene>>
@@ -156,10 +155,10 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'StoredEntities.runReminder': ({ stored }, options) => stored.runReminder('a', 'none', options),
   'StoredEntities.delete': ({ stored }, options) => stored.delete('a', options),
   'Entities.delete': ({ entities }, options) => entities.delete('b', options),
-  'Entities.close': ({ entities, until }) => until(entities.close()),
+  'Entities.close': ({ entities }) => entities.close(),
   'Walrus.storedEntities': ({ walrus, entities }) => ignored(walrus.storedEntities(entities.topic)),
-  'Walrus.entities': async ({ walrus, entities, until }, options) =>
-    until((await walrus.entities(counter, { ...options, topic: entities.topic })).close()),
+  'Walrus.entities': async ({ walrus, entities }, options) =>
+    (await walrus.entities(counter, { ...options, topic: entities.topic })).close(),
 
   'Walrus.actors': ({ walrus }) => ignored(walrus.actors()),
   'Walrus.find': async ({ walrus, name }) => (await walrus.find(name)) !== undefined,

@@ -9,8 +9,6 @@ export interface Place {
   walrus: Walrus
   /** Another opener of a shared log, which acts like another process. Elsewhere it is `walrus` itself. */
   peer: Walrus
-  /** Wraps a call that waits for time, so that the test kit moves its clock. */
-  until<Result>(promise: Promise<Result>): Promise<Result>
 }
 
 export type Observations = Record<string, unknown>
@@ -47,11 +45,10 @@ async function openPlaces(atEnd: AtEnd, optionsOf?: OptionsOf): Promise<RealPlac
   }
   const twice = [{ shared: true }, { shared: true }]
   const [[plain], first, second] = await Promise.all([open({}), open(...twice), open(...twice)])
-  const until: Place['until'] = (promise) => promise
   return {
-    plain: { walrus: plain, peer: plain, until },
-    owner: { walrus: first[0], peer: first[1], until },
-    other: { walrus: second[1], peer: second[0], until },
+    plain: { walrus: plain, peer: plain },
+    owner: { walrus: first[0], peer: first[1] },
+    other: { walrus: second[1], peer: second[0] },
   }
 }
 
@@ -109,7 +106,10 @@ async function observe(name: string, story: Story, place: Place): Promise<Observ
   return seen
 }
 
-/** Runs the story in every place, and expects what it saw on the plain log, except for the differences. Returns that. */
+/**
+ * Runs the story in every place, and expects what it saw on the plain log, except for the differences. Returns that. The kit's clock stands
+ * still, so a call that waits for a timer hangs.
+ */
 export async function compare(
   opening: Promise<RealPlaces>,
   story: Story,
@@ -118,7 +118,7 @@ export async function compare(
   const places = await opening
   const [plain, owner, other, kit] = await Promise.all([
     ...Object.entries(places).map(([name, place]) => observe(name, story, place)),
-    withTestKit(({ walrus, until }) => observe('kit', story, { walrus, peer: walrus, until }), {
+    withTestKit(({ walrus }) => observe('kit', story, { walrus, peer: walrus }), {
       onEvent() {},
     }),
   ])

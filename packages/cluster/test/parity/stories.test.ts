@@ -32,7 +32,11 @@ describe('once a write has resolved', () => {
   const WRITES: Record<string, Write> = {
     append: (_place, topic, value) => topic.append(value),
     transaction: ({ walrus }, topic, value) => walrus.transaction((tx) => tx.append(topic, value)),
-    'foreign-append': async ({ peer }, { name }, value) => (await open(peer, name)).append(value),
+    'foreign-append': async ({ peer }, topic, value) => {
+      // Otherwise the append could reach the owner before this process's earlier calls.
+      await topic.stats()
+      return (await open(peer, topic.name)).append(value)
+    },
   }
 
   test.for(Object.keys(WRITES))('every call that can wait sees it: %s', async (kind) => {
@@ -59,6 +63,24 @@ describe('once a write has resolved', () => {
         await afterWrite('read with positions', () => valuesIn(topic.read({ positions: [] })))
         await Promise.all([following.close(), finite.close()])
         await afterWrite('resetGroup', () => topic.resetGroup('finite', { to: 'end' }))
+        await afterWrite('a consumer starts at the end as of its creation', async () => {
+          const consumer = topic.consumer('late', { from: 'end' })
+          await write()
+          return values(consumer.read()).finally(() => consumer.close())
+        })
+        await afterWrite('a read ends as of its call', async () => {
+          const batches = topic.read({ from: count - 1 })
+          await write()
+          return valuesIn(batches)
+        })
+        await afterWrite('a read starts at the end as of its call', async () => {
+          const batches = topic.read({ from: 'end', follow: true })
+          await write()
+          const first = batches.next()
+          // A read that started too late returns this record, instead of waiting forever.
+          await topic.stats().then(write)
+          return first.then(({ value }) => value!.baseOffset).finally(() => batches.return())
+        })
         await afterWrite('trim', () => topic.trim({ before: 'end' }))
       },
       { shared: kind === 'append' ? {} : { 'last known values': [0, 0] } },
@@ -66,6 +88,9 @@ describe('once a write has resolved', () => {
     expect(seen).toMatchObject({
       'last known values': [1, 1],
       stats: [8, 8],
+      'a consumer starts at the end as of its creation': [13],
+      'a read ends as of its call': [14],
+      'a read starts at the end as of its call': 17,
     })
   })
 
@@ -222,7 +247,7 @@ describe('calls that are not awaited', () => {
   })
 
   test('are finished by close() if they write, and ended if they wait for records', async () => {
-    const seen = await compare(ownPlaces(), async ({ walrus, until }, see) => {
+    const seen = await compare(ownPlaces(), async ({ walrus }, see) => {
       const [topic, idle, doomed] = await Promise.all(['busy', 'idle', 'doomed'].map((name) => open(walrus, name)))
       await topic.schedule(0, { id: 'old', afterMs: DAY_MS })
       await walrus.transaction((tx) => tx.append(topic, 0))
@@ -239,7 +264,7 @@ describe('calls that are not awaited', () => {
         deleteTopic: () => walrus.deleteTopic(doomed.name),
         follow: () => valuesOf(idle, { follow: true }),
         wait: () => waiter.read({ wait: true }),
-        close: () => until(walrus.close()),
+        close: () => walrus.close(),
       }
       await Promise.all(Object.entries(calls).map(([label, call]) => see(label, async () => void (await call()))))
     })
@@ -378,7 +403,7 @@ test('entities answer alike, except that their messages are stored where they tr
   }
   const seen = await compare(
     places(),
-    async ({ walrus, until }, see) => {
+    async ({ walrus }, see) => {
       const entities = await walrus.entities(define(2), { topic: 'things', partitions: 1 })
       const { ask, tell } = entities.get('a')
       await see('an ask after tells', () => tell.add() && tell.add() && ask.add())
@@ -390,11 +415,11 @@ test('entities answer alike, except that their messages are stored where they tr
         await see(`echo ${label}`, async () => ((await ask.echo(value)) as object).constructor.name)
       await see('trim the events', async () => (await walrus.topic('things')).trim({ before: 'end' }))
       tell.add()
-      await see('close', () => until(entities.close()))
+      await see('close', () => entities.close())
       await see('events', async () => (await valuesOf(await walrus.topic('things'))).length)
       await see('ask when closed', () => ask.add())
       await see('tell when closed', () => tell.add())
-      await see('older code', async () => until((await walrus.entities(define(1), { topic: 'things' })).close()))
+      await see('older code', async () => (await walrus.entities(define(1), { topic: 'things' })).close())
     },
     { shared: throughLog, kit: throughLog },
   )
