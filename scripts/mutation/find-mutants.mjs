@@ -54,7 +54,7 @@ const OTHER_CHECKS = [
   ['segment/segment-reader.js', 'expected === found', 'proof'],
   ['log/recovery/partition-recovery.js', 'rewrite(file, 0, Math.min(SEGMENT_HEADER_BYTES, dataBytes))', 'call'],
   ['log/recovery/partition-recovery.js', 'rewrite(file, position, dataBytes)', 'call'],
-  ['log/topics/topic-file.js', 'text === withCheck(settings)', 'proof'],
+  ['log/topics/topic-file.js', 'check === checkOf(settings)', 'proof'],
 ]
 /** The path of a built file from the root. `@command/text-protocol/ask.js` names its package. @param {string} file */
 export const builtFile = (file) =>

@@ -33,7 +33,7 @@ import {
   PASTED_SECRET,
   refusePastedSecret,
 } from './options/credential-options.js'
-import { type ClusterAddresses, withCluster } from './options/hints.js'
+import { type Place, withCluster, withPlace } from './options/hints.js'
 import { formatHelpTree } from './output/help-tree.js'
 import { addIngest } from './records/ingest.js'
 import { addKafka } from './records/kafka.js'
@@ -49,7 +49,7 @@ const RUN_ON_NODE = "run it on a node's host, with the node's --data-dir as --di
 export async function runCommandLine(argv: readonly string[], context = createContext()): Promise<number> {
   const { stdout, stderr } = context
   let exitCode = EXIT_OK
-  let cluster: ClusterAddresses
+  let place: Place = {}
   const program = new Command('walrus')
     .description('A durable append-only log: ingest, read and inspect data, or run a cluster.')
     .version(version())
@@ -63,7 +63,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
     })
     .hook('preAction', (_program, command) => {
       refusePastedSecret(command)
-      cluster = command.opts()['cluster']
+      place = command.opts()
       warnOfTier(command.name(), command.opts(), stderr)
       const { tokenFile, secretFile, tlsCa } = command.opts<CredentialFlags>()
       const hasSecretVariable = Boolean(context.env['WALRUS_SECRET'] || context.env['WALRUS_SECRET_FILE'])
@@ -73,6 +73,29 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   const action: CommandAction = async (run) => {
     exitCode = await run()
   }
+  addCommands(program, context, action)
+  addHelpHints(program, 'walrus')
+  // Set this last, because subcommands inherit their parent's settings when they are added.
+  program.configureHelp({ formatHelp: formatHelpTree })
+  forgetEmptyVariables(program)
+  try {
+    await program.parseAsync(argv)
+  } catch (error) {
+    const isVerbose = program.opts<{ verbose?: boolean }>().verbose || Boolean(context.env['DEBUG'])
+    exitCode = failed(error, context, isVerbose, place)
+  }
+  await stdout.end()
+  const { failure } = stdout
+  if (failure !== undefined) {
+    stderr.line(stderr.colours.red(`standard output could not be written: ${failure.message}`))
+    exitCode ||= EXIT_FAILED
+  }
+  await stderr.end()
+  return exitCode
+}
+
+/** Adds all subcommands. Each passes its work to `action`. */
+export function addCommands(program: Command, context: CommandContext, action: CommandAction): void {
   for (const add of [
     addIngest,
     addTopic,
@@ -103,31 +126,16 @@ export async function runCommandLine(argv: readonly string[], context = createCo
     addDump(program, context, action),
     "run it on a node's host, and name a file below the node's --data-dir",
   )
-  refuseCluster(addDirectoryOptions(addKafka(program, context, action)), "start its nodes with 'serve --kafka-port'")
+  refuseCluster(
+    addDirectoryOptions(addKafka(program, context, action)),
+    "start its nodes with 'walrus serve --node-id ID --kafka-port PORT'",
+  )
   addServe(program, context, action)
   addStore(program, context, action)
   addSecret(program, context, action)
   addToken(program, context, action)
   addDirectoryOptions(addAdopt(addCluster(program, context, action), context, action))
   addCredentialOptions(program, context.env)
-  addHelpHints(program, 'walrus')
-  // Set this last, because subcommands inherit their parent's settings when they are added.
-  program.configureHelp({ formatHelp: formatHelpTree })
-  forgetEmptyVariables(program)
-  try {
-    await program.parseAsync(argv)
-  } catch (error) {
-    const isVerbose = program.opts<{ verbose?: boolean }>().verbose || Boolean(context.env['DEBUG'])
-    exitCode = failed(error, context, isVerbose, cluster)
-  }
-  await stdout.end()
-  const { failure } = stdout
-  if (failure !== undefined) {
-    stderr.line(stderr.colours.red(`standard output could not be written: ${failure.message}`))
-    exitCode ||= EXIT_FAILED
-  }
-  await stderr.end()
-  return exitCode
 }
 
 /** As in the library, an empty environment variable means the default. Commander would treat it as a value. */
@@ -148,7 +156,7 @@ function failed(
   error: unknown,
   { stderr, givenCredentials }: CommandContext,
   isVerbose: boolean,
-  cluster: ClusterAddresses,
+  place: Place,
 ): number {
   if (error instanceof CommanderError) {
     // Commander has already printed its message. It also throws for --help and --version, with exit code 0.
@@ -159,7 +167,7 @@ function failed(
   const message = error instanceof Error ? messageOf(error) : String(error)
   const text = isVerbose && error instanceof Error ? (error.stack ?? message) : message
   // The message may quote a record or a file, so it is escaped.
-  stderr.line(stderr.colours.red(stderr.escaped(withCluster(text, cluster, givenCredentials))))
+  stderr.line(stderr.colours.red(stderr.escaped(withCluster(withPlace(text, place), place.cluster, givenCredentials))))
   return error instanceof Error ? exitCodeOf(error) : EXIT_FAILED
 }
 

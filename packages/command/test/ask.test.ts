@@ -75,7 +75,7 @@ describe('walrus register, put, get, state, metrics', () => {
     door.register = () =>
       Promise.reject(new Error("look with 'walrus cluster status', or run 'walrus cluster drain 2' or 'walrus verify'"))
     expect((await ask('register', 't')).stderr).toMatch(
-      /'walrus cluster status (--cluster 127.0.0.1:\d+)', or run 'walrus cluster drain 2 \1' or 'walrus verify'\n$/,
+      /'walrus cluster status (--cluster 127.0.0.1:\d+)', or run 'walrus cluster drain 2 \1' or 'walrus verify --dir DIR --namespace node-ID'\n$/,
     )
     expect(withCluster("'walrus cluster wait'", ['[::1]:8081', '[::1]:8082'])).toBe(
       "'walrus cluster wait --cluster [::1]:8081,[::1]:8082'",

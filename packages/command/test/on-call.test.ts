@@ -44,7 +44,7 @@ test('the commands find and repair a missing invoice while the application runs'
     },
   ])
   expect(await text('group list')).toContain(
-    "Dead letters are pending in orders.dead; 'walrus dead-letters orders.dead'",
+    `Dead letters are pending in orders.dead; 'walrus dead-letters orders.dead --dir ${dir}'`,
   )
   expect(await json(`find ${UNLUCKY}`)).toMatchObject({ dir, end: 'complete', timeline: { length: 9 } })
   expect(await text(`find ${UNLUCKY}`)).toMatch(/\(pending\).*\n +invoicing gave up on orders \S+ Error: no tax rate/)

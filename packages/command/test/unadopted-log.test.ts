@@ -20,7 +20,7 @@ test('a node that is started on a log that was not adopted logs a warning, and w
   const log = await Walrus.open(dir, { durability: 'os', writers: 'inline' })
   await log.topic('trips')
   await log.close()
-  expect(await serveOnce(dir)).toMatch(/ warn node 1: .* starts empty.*'walrus cluster adopt'/)
+  expect(await serveOnce(dir)).toMatch(/ warn node 1: .* starts empty.*'walrus cluster adopt --node-id 1 --dir \S+'/)
 
   const refused = await walrus(['cluster', 'adopt', '--dir', dir])
   expect(refused.code).toBe(2)

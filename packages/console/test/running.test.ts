@@ -56,7 +56,9 @@ describe.skipIf(!hasChromium)('the page', () => {
     await visit(page, 'group?topic=mails&group=mailer')
     await shows(row(page, 'In flight', 'hanging'), 'running alone')
     const { result } = await call(url, 'inFlight', { topic: 'mails', group: 'mailer' })
-    expect(inFlightText(result, new Output(new PassThrough(), {}))).toMatch(/running alone.*0\/0 runs alone, because/s)
+    expect(inFlightText(result, new Output(new PassThrough() as never, {}))).toMatch(
+      /running alone.*0\/0 runs alone, because/s,
+    )
   })
 
   test("shows a dead letter's stack in lines, and as text", async () => {

@@ -401,6 +401,6 @@ class BinaryConnection {
 /** Throws if a batch is too large for a frame, so that the client does not reconnect and retry forever. Only adopted logs have such batches. */
 function requireFitting({ bytes, first }: Batches): void {
   if (bytes.length + READ_HEAD_BYTES <= FRAME_BYTES_MAX) return
-  const message = `the batch at offset ${first} has ${bytes.length} bytes, and a frame carries at most ${FRAME_BYTES_MAX}; read it from a node's folder with 'walrus read --dir'`
+  const message = `the batch at offset ${first} has ${bytes.length} bytes, and a frame carries at most ${FRAME_BYTES_MAX}; read it from a node's folder with 'walrus read TOPIC --dir DIR --namespace node-ID'`
   throw new WalrusError('RECORD_TOO_LARGE', message)
 }

@@ -80,7 +80,7 @@ const IF_UNTRUSTED: Record<Proofs['kind'], readonly [what: string, advice: strin
   node: ["does not have this node's secret", 'give all nodes of a cluster the same secret file'],
   token: [
     'is not a node of the cluster that issued this token, or the secret has been changed since',
-    "check the address, or get a new token with 'walrus token create'",
+    "check the address, or get a new token with 'walrus token create NAME --again'",
   ],
   secret: ['does not have this secret', "check the address, and use a copy of the nodes' secret file"],
   own: ['has failed TLS verification', "check the CA, the server name and this client's certificate"],

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type ActorRef, ActorSystem, defineActor } from '@walrus-log/actors'
-import { WalrusError } from '@walrus-log/core'
+import { logFlags, WalrusError } from '@walrus-log/core'
 import { thisMachine } from '../machine.js'
 import type { RefusalNotice } from '../net/access/refusals.js'
 import type { Address } from '../net/wire/messages.js'
@@ -90,7 +90,7 @@ function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | '
   // The trailing separator matches only a folder, because adoption leaves a file with the same name.
   if (existsSync(own) || !existsSync(`${log}${path.sep}`)) return []
   return [
-    `this node starts empty, and does not serve the log in ${log}; to serve that log, stop the node, move ${own} away, and run 'walrus cluster adopt'`,
+    `this node starts empty, and does not serve the log in ${log}; to serve that log, stop the node, move ${own} away, and run 'walrus cluster adopt --node-id ${nodeId} ${logFlags(log)}'`,
   ]
 }
 

@@ -13,6 +13,7 @@ import {
   isKafkaProducer,
   OUT_OF_SEQUENCE,
   type Region,
+  trimCommand,
   UNKNOWN_PRODUCER,
 } from '@walrus-log/core'
 import { submittedBatches } from './checked-batches.js'
@@ -296,7 +297,7 @@ export class PartitionLeader {
     if (isGone && log.first > trimmed) services.trim?.(log.first)
     if (!isSought || ++this.#beatsSought !== WARN_BEATS) return
     services.warn?.(
-      `this node's replica was trimmed by hand, so readers of offsets ${trimmed} to ${log.first - 1} wait for another one (on nodes ${sources.join(', ')}); start those nodes, or discard the records with 'walrus trim --before ${log.first} --cluster'`,
+      `this node's replica was trimmed by hand, so readers of offsets ${trimmed} to ${log.first - 1} wait for another one (on nodes ${sources.join(', ')}); start those nodes, or discard the records with '${trimCommand(log.directory, log.first)}'`,
     )
   }
 

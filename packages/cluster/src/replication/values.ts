@@ -8,6 +8,7 @@ import {
   encodeBatch,
   Region,
   stampBatch,
+  trimCommand,
   WalrusError,
 } from '@walrus-log/core'
 import type { Batches } from './storage/replica-log.js'
@@ -63,7 +64,7 @@ export function valuesOf(batches: Batches, partition = 'the log'): Values {
     (from, to) => {
       end = Math.min(end, from)
       if (from > first) return
-      const message = `${partition} has a malformed batch at offsets ${from} to ${to - 1}, whose record lengths do not add up; fix its producer, and skip it with 'walrus trim --before ${to} --cluster'`
+      const message = `${partition} has a malformed batch at offsets ${from} to ${to - 1}, whose record lengths do not add up; fix its producer, and skip it with '${trimCommand(partition, to)}'`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset: from })
     },
   )

@@ -45,7 +45,7 @@ interface Watch {
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING: Claim = { by: 'nothing' }
 const NEEDS_TOKEN =
-  "this cluster needs a token; create one with 'walrus token create', and name its file in WALRUS_TOKEN_FILE or --token-file (tokenFile)"
+  "this cluster needs a token; create one with 'walrus token create NAME', and name its file in WALRUS_TOKEN_FILE or --token-file (tokenFile)"
 
 export class Authenticator {
   readonly #options: AuthenticatorOptions

@@ -2,7 +2,7 @@
 
 import fs from 'node:fs'
 import { dirname } from 'node:path'
-import { NodeFileSystem, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { NodeFileSystem, shellWord, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { caKeyOf, keyIdOf, makeSecret, readSecrets, SECRETS_MAX } from './secret.js'
 import { shownPath } from './small-file.js'
 
@@ -22,7 +22,10 @@ export function createSecretFile(path: string): string {
   } catch (error) {
     const code = systemErrorCode(error)
     if (code === 'EEXIST')
-      throw refusal(path, "it exists; choose another path, or use 'walrus secret add' to change the secret")
+      throw refusal(
+        path,
+        `it exists; choose another path, or use 'walrus secret add ${shellWord(path)}' to change the secret`,
+      )
     throw refusal(path, `${code}; check that its directory exists and is writable`)
   }
   return keyIdOf(caKeyOf(secret))

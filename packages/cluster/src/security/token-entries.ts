@@ -113,12 +113,16 @@ export function withToken(name: string, entry: TokenEntry | undefined, token: Ne
   const { keys, lifetimeMs, isAgain } = token
   checkTokenName(name, keys !== null)
   if (name === ANONYMOUS)
-    throw invalid(`the name ${ANONYMOUS} is for clients without a token; use 'walrus token grant ${ANONYMOUS}'`)
+    throw invalid(
+      `the name ${ANONYMOUS} is for clients without a token; use 'walrus token grant ${ANONYMOUS} --consume PATTERN', or another right`,
+    )
   if (keys === null && (lifetimeMs !== null || isAgain))
     throw invalid('a name for a client certificate has no token that could expire or be added; leave that option out')
   if (entry !== undefined && isRepeated(entry, token)) return entry
   if (entry !== undefined && !isAgain)
-    throw invalid(`token ${name} exists; add a second token with --again, or add rights with 'walrus token grant'`)
+    throw invalid(
+      `token ${name} exists; add a second token with --again, or add rights with 'walrus token grant ${name} --consume PATTERN' or the like`,
+    )
   if (entry === undefined && isAgain) throw unknownToken(name)
   const tokens = (entry?.tokens ?? []).filter(({ expiresMs }) => expiresMs === null || expiresMs > nowMs)
   if (tokens.length >= TOKENS_MAX) {

@@ -50,7 +50,11 @@ test.each(['put back', 'trimmed'])(
     await retain(0)
     await world.pass(15_000)
     expect(firstOnDisk(world.nodes[0])).toBe(first)
-    const before = Number(/put it back, or .* 'walrus trim --before (\d+) --cluster'/.exec(lines.join('\n'))![1])
+    const before = Number(
+      /put it back, or .* 'walrus trim \w+ --partition 0 --before (\d+) --cluster HOST:PORT'/.exec(
+        lines.join('\n'),
+      )![1],
+    )
     if (how === 'put back') store.bucket.objects.set(page.key, bytes)
     else await done(Promise.resolve(world.at(world.nodes[0]).trim(`${TOPIC}/0`, before)))
     await dropped()

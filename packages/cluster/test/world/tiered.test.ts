@@ -247,7 +247,7 @@ test('trimming the only replica by hand loses no records that are in the bucket'
   bucket.outage = 'transient'
   await done(client.append(12))
   await trim(81)
-  await logged("'walrus trim --before 81 --cluster'")
+  await logged("'walrus trim orders --partition 0 --before 81 --cluster HOST:PORT'")
   expect((await status()).first).toBe(0)
 })
 
@@ -401,7 +401,7 @@ test('a log that is mirrored to a store is not adopted', () => {
   fs.makeDirectory('/data/default')
   fs.open('/data/default/.store', 'create').close()
   const options = { dataDir: '/data', namespace: 'default', node: 1 }
-  expect(() => adopt(unlocked(fs) as never, options)).toThrow("copy the whole log with 'walrus backup'")
+  expect(() => adopt(unlocked(fs) as never, options)).toThrow("copy the whole log with 'walrus backup TARGET --dir ")
 })
 
 test('an added partition is uploaded to the store, and is read from there after a failover', async () => {

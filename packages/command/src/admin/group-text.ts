@@ -6,6 +6,7 @@ import type { ListedGroup } from '@walrus-log/console/internal/operations/groups
 import type { OutputOf } from '@walrus-log/console/internal/operations/table.js'
 import type { CommonOptions } from '../context.js'
 import { locationOf } from '../log/open-log.js'
+import { placeFlags } from '../options/hints.js'
 import { count, lagNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
@@ -39,12 +40,12 @@ export function listText(
     stdout,
     2,
   )
-  return [table, ...lagNotes(groups), ...lettersHints(groups)].join('\n')
+  return [table, ...lagNotes(groups), ...lettersHints(groups, options)].join('\n')
 }
 
-export const lettersHints = (groups: readonly ListedGroup[]): string[] =>
+export const lettersHints = (groups: readonly ListedGroup[], options: CommonOptions): string[] =>
   [...new Set(groups.flatMap(({ pendingDeadLetters = [] }) => pendingDeadLetters.map(({ topic }) => topic)))].map(
-    (topic) => `Dead letters are pending in ${topic}; 'walrus dead-letters ${topic}' shows why`,
+    (topic) => `Dead letters are pending in ${topic}; 'walrus dead-letters ${topic}${placeFlags(options)}' shows why`,
   )
 
 export function descriptionText(description: ListedGroup, { cluster }: CommonOptions, stdout: Output): string {

@@ -2,7 +2,7 @@
 
 import path from 'node:path'
 import { NODE_ID_MAX } from '@walrus-log/cluster/internal/node/options.js'
-import { checkName, isInternalTopic } from '@walrus-log/core'
+import { checkName, isInternalTopic, shellWord } from '@walrus-log/core'
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -30,7 +30,7 @@ export function addAdopt(cluster: Command, { stdout, stderr }: CommandContext, a
         stdout.line(
           `${path.join(dir, namespace)} is now node ${nodeId}, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it with this command, and then join other nodes to it:`,
         )
-        stdout.line(`walrus serve --node-id ${nodeId} --data-dir ${dir}`)
+        stdout.line(`walrus serve --node-id ${nodeId} --data-dir ${shellWord(dir)}`)
         return EXIT_OK
       }),
     )

@@ -1,6 +1,6 @@
 // `walrus secret`: creates and changes the file that holds a cluster's secret. It does not contact any node.
 
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem, shellWord } from '@walrus-log/core'
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
@@ -30,7 +30,7 @@ export function addSecret(program: Command, { stdout }: CommandContext, action: 
   add('add', 'begin rotating the secret: add a new one as the first line, and keep the others', async (path) => [
     `added key ${(await secretFiles()).addSecret(path)} to ${path}. To finish the change:`,
     "1. Copy the file to each node, and wait until 'walrus cluster status' shows the key on all.",
-    "2. Renew each token with 'walrus token create NAME --again', and each CA file with 'walrus secret ca'.",
+    `2. Renew each token with 'walrus token create NAME --again', and each CA file with 'walrus secret ca ${shellWord(path)}'.`,
     '3. Delete all lines but the first, on each node.',
   ])
   add('ca', 'print the CA of each line as PEM, for clients in other languages and for Prometheus', async (path) => {

@@ -137,7 +137,9 @@ async function create(name: string, options: CreateOptions, context: CommandCont
     return EXIT_FAILED
   }
   if (!options.again && rightsText(rights) === '')
-    stderr.line(`warning: ${name} has no rights yet; add some with 'walrus token grant'`)
+    stderr.line(
+      `warning: ${name} has no rights yet; add some with 'walrus token grant ${name} --consume PATTERN' or the like`,
+    )
   if (options.again && options.expires === undefined) {
     const listed = (await node.listTokens().catch(() => [])).find((listing) => listing.name === name)
     if (listed?.tokens.some(({ expiresMs }) => expiresMs !== null))

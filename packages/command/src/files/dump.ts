@@ -46,7 +46,7 @@ async function dump(file: string, options: DumpOptions, context: CommandContext)
   }
   // Refuse a write-ahead log file, because even an intact one would look corrupt if it were read as a segment.
   if (path.basename(path.dirname(path.resolve(file))) === WAL_FOLDER) {
-    const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify' checks it`
+    const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify --dir DIR' checks it`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'file' })
   }
   return withFiles(path.resolve(file, '..', '..', '..'), (fs) => printItems(fs, file, options, context))

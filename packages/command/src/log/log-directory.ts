@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
-import { checkName, LOCK_FILE, WalrusError } from '@walrus-log/core'
+import { checkName, LOCK_FILE, shellWord, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 
 const NAMESPACE_DEFAULT = 'default'
@@ -32,7 +32,7 @@ export function existingLogDirectory(options: CommonOptions): string {
   if (isDirectory(directory)) return directory
   if (isLog(dir)) {
     const full = path.resolve(dir)
-    const flags = `--dir ${path.dirname(full)} --namespace ${path.basename(full)}`
+    const flags = `--dir ${shellWord(path.dirname(full))} --namespace ${shellWord(path.basename(full))}`
     throw refused('dir', `${dir} is a namespace itself; use its parent directory: ${flags}`)
   }
   const namespaces = isDirectory(dir) ? readdirSync(dir).filter((name) => isLog(path.join(dir, name))) : []

@@ -2,10 +2,9 @@
 
 import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
 import { type Command, Option } from 'commander'
+import { DIR_DEFAULT } from '../options/hints.js'
 import { parseAddresses, parseSeconds } from '../options/option-values.js'
 import { refuseOtherUrl } from './log-directory.js'
-
-const DIR_DEFAULT = './data'
 
 export const DIRECTORY_OR_URL =
   'directory of the log, or its s3://bucket/prefix (endpoint and keys from the AWS_* variables)'

@@ -18,7 +18,7 @@ export function hasStore(options: CommonOptions): boolean {
 /** Rejects a log in an object store, for subcommands that need all files on disk or would bypass the store. */
 export function refuseStore(options: CommonOptions, subcommand: string): void {
   if (!hasStore(options)) return
-  const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET' makes with the same --dir`
+  const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET' makes`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
 }
 

@@ -8,6 +8,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
+import { placeFlags } from '../options/hints.js'
 import { parseCount } from '../options/option-values.js'
 import { jsonWithTimes } from '../output/json-times.js'
 import { count, counted } from '../output/numbers.js'
@@ -64,7 +65,8 @@ export function addDeadLetters(program: Command, context: CommandContext, action
 
 /** Suggests other topics, because users often name the source topic instead of its dead-letter topic. */
 async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: Output): Promise<void> {
-  for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []))) stderr.line(hint)
+  for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []), options))
+    stderr.line(hint)
 }
 
 function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf<'deadLetters'>, stdout: Output): void {
@@ -135,6 +137,6 @@ async function change(
   else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
   if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)
   if (done > 0 || !isChosen(options) || limit === 0) return EXIT_OK
-  stderr.line(`no pending dead letter matches; 'walrus dead-letters ${topic}' lists them`)
+  stderr.line(`no pending dead letter matches; 'walrus dead-letters ${topic}${placeFlags(options)}' lists them`)
   return EXIT_FAILED
 }

@@ -26,7 +26,7 @@ export const TOPIC_OPERATIONS = {
       if (known === undefined)
         return { config: (await walrus.topic(name, changedSettings(input.settings))).config, created: true }
       if (input.ifNotExists) return { config: known, created: false }
-      const message = `topic ${name} exists already; change it with 'walrus topic alter', or pass --if-not-exists`
+      const message = `topic ${name} exists already; change it with 'walrus topic alter ${name}' and the new settings, or pass --if-not-exists`
       throw new WalrusError('TOPIC_MISMATCH', message, { field: 'topic' })
     },
   ),

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { verifyCommand } from '../advice.js'
 import { isWalrusError, systemErrorCode, WalrusError } from '../errors.js'
 import { encodeIndex } from '../format/index-file.js'
 import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
@@ -416,7 +417,7 @@ export function differentLogError(target: string, what: string): WalrusError {
 function damaged(file: string, position: number, offset: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} is damaged at byte ${position} (offset ${offset}) and is not backed up; the earlier backup is unchanged. Run 'walrus verify'`,
+    `${file} is damaged at byte ${position} (offset ${offset}) and is not backed up; the earlier backup is unchanged. Run '${verifyCommand(path.dirname(file), 'partition')}'`,
     { file, position, offset },
   )
 }

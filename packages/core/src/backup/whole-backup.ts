@@ -19,7 +19,7 @@ export const READY_FILE = '.ready'
 const STOPPED_NODE_FILE = '.stopped-node'
 
 export const stoppedNodeWarning = (directory: string): string =>
-  `${directory} is a copy of a stopped node's files. It lacks topics without a replica on that node, and unless the cluster was idle when the node stopped, it may not be a consistent cut; prefer a backup created with 'walrus backup --cluster'`
+  `${directory} is a copy of a stopped node's files. It lacks topics without a replica on that node, and unless the cluster was idle when the node stopped, it may not be a consistent cut; prefer a backup created with 'walrus backup TARGET --cluster HOST:PORT'`
 
 export const isIncomplete = (fs: FileSystem, directory: string): boolean =>
   fs.exists(path.join(directory, INCOMPLETE_FILE))
@@ -75,7 +75,7 @@ export function requireWholeBackup(fs: FileSystem, directory: string, topic?: st
   const refused = (reason: string): WalrusError =>
     new WalrusError(
       'INVALID_ARGUMENT',
-      `${directory} ${reason}; use a complete backup ('walrus backup --cluster' creates one of a cluster), or adopt or restore it with --partial to accept it as it is`,
+      `${directory} ${reason}; use a complete backup ('walrus backup TARGET --cluster HOST:PORT' creates one of a cluster), or adopt or restore it with --partial to accept it as it is`,
       { field: 'dir' },
     )
   if (isIncomplete(fs, directory) && fs.exists(path.join(directory, STAGE_FOLDER, READY_FILE))) {

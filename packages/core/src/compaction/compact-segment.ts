@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { verifyCommand } from '../advice.js'
 import { WalrusError } from '../errors.js'
 import { batchKeptCount, batchLength } from '../format/batch.js'
 import { encodeIndex, offsetEndOfIndex, type SegmentIndex } from '../format/index-file.js'
@@ -217,7 +218,7 @@ export function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, offsetEnd: 
 export function indexMismatch(file: string, position: number, offset: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} does not match its index, starting at byte ${position} (offset ${offset}); compaction of the partition has stopped: run 'walrus verify'`,
+    `${file} does not match its index, starting at byte ${position} (offset ${offset}); compaction of the partition has stopped: run '${verifyCommand(path.dirname(file), 'partition')}'`,
     { file, position, offset },
   )
 }

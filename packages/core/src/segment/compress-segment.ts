@@ -1,5 +1,6 @@
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
+import { verifyCommand } from '../advice.js'
 import { CODEC_NUMBERS, type Compression, codecOf } from '../compression/codec.js'
 import { CompressedFile } from '../compression/compressed-file.js'
 import { WalrusError } from '../errors.js'
@@ -167,7 +168,7 @@ function verifyCopy({ file, index, name }: Writing, copy: CompressedFile): void 
 function indexMismatch(file: string, position: number, offset: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} does not match its index, starting at byte ${position} (offset ${offset}); it was left uncompressed: run 'walrus verify'`,
+    `${file} does not match its index, starting at byte ${position} (offset ${offset}); it was left uncompressed: run '${verifyCommand(path.dirname(file), 'partition')}'`,
     { file, position, offset },
   )
 }

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { verifyCommand } from '../advice.js'
 import { systemErrorCode, WalrusError } from '../errors.js'
 import {
   type BatchCheck,
@@ -524,7 +525,7 @@ export class SegmentReader {
     const file = this.#path(baseOffset)
     return new WalrusError(
       'SEGMENT_CORRUPT',
-      `${file}, batch at byte ${position} (offset ${offset}): found ${found}; restore the file from a backup, run 'walrus verify --repair', or open with recovery: 'skip' to read around it`,
+      `${file}, batch at byte ${position} (offset ${offset}): found ${found}; restore the file from a backup, run '${verifyCommand(this.#directory, 'partition', 'skip')}', or open with recovery: 'skip' to read around it`,
       { file, position, offset },
     )
   }

@@ -20,7 +20,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   const log = await RawLog.attach(
     handle,
     'listenKafka',
-    "for a cluster, start its nodes with 'walrus serve --kafka-port'",
+    "for a cluster, start its nodes with 'walrus serve --node-id ID --kafka-port PORT'",
   )
   opened.push(log)
   const backend = new EmbeddedBackend(log, settings, onError)

@@ -10,7 +10,7 @@
 // `core/backup/cut.ts` does the same from another process, and therefore has to scan every file.
 
 import type { LogLink, LogNotice } from '@walrus-log/actors'
-import { CURSOR_TOPIC, type FileSystem, isName, STAGING_TOPIC, WalrusError } from '@walrus-log/core'
+import { CURSOR_TOPIC, type FileSystem, isName, logFlags, STAGING_TOPIC, WalrusError } from '@walrus-log/core'
 import type { Manifest, ManifestChanges } from '../protocol/index.js'
 import { BatchVerifier } from './batch-verifier.js'
 import { CutFiles, isOutdated, outdatedError } from './cut-files.js'
@@ -121,7 +121,7 @@ export class Cutter {
     }
     const error = new WalrusError(
       'STORE_UNAVAILABLE',
-      `no consistent cut of ${this.#log.directory} could be taken, because its files keep changing or one is missing; this will be retried. If it persists, close the log and run 'walrus verify'`,
+      `no consistent cut of ${this.#log.directory} could be taken, because its files keep changing or one is missing; this will be retried. If it persists, close the log and run 'walrus verify ${logFlags(this.#log.directory)}'`,
       { cause },
     )
     const [topic] = changed

@@ -32,6 +32,7 @@ import {
   type SegmentHeader,
   segmentFileName,
   stubIn,
+  verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
 import type { StoredFile } from '../protocol/index.js'
@@ -80,7 +81,7 @@ const COMPANIONS: Record<string, { headBytes: number; decode(bytes: Uint8Array, 
 export function damagedSegmentError(file: string, position: number, offset?: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} is damaged at byte ${position}${offset === undefined ? '' : ` (offset ${offset})`}, so nothing more of its topic is uploaded; the object store keeps what it has. Trim the topic past that segment, or close the log and run 'walrus verify'`,
+    `${file} is damaged at byte ${position}${offset === undefined ? '' : ` (offset ${offset})`}, so nothing more of its topic is uploaded; the object store keeps what it has. Trim the topic past that segment, or close the log and run '${verifyCommand(path.dirname(file), 'partition')}'`,
     { file, position, offset },
   )
 }

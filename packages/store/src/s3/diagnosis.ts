@@ -37,7 +37,7 @@ const REMEDIES: Readonly<Record<StoreFault, string>> = {
   clock: "set this host's clock, for example with NTP",
   certificate: "check the endpoint's name, or put its certificate authority in the file that NODE_EXTRA_CA_CERTS names",
   damaged: 'restore the object from an earlier version or a backup',
-  unsupported: "check that the endpoint is an S3 API, and run 'walrus store check'",
+  unsupported: "check that the endpoint is an S3 API, and run 'walrus store check URL'",
 }
 
 /** The permissions that each method needs. Without `s3:ListBucket`, Amazon returns 403 for a missing key. */

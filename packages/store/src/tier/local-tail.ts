@@ -27,6 +27,7 @@ import {
   type StoredProducer,
   segmentBases,
   segmentFileName,
+  verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
 import { encodeBlock, type RecordsHead, type TierBlock } from './object-format.js'
@@ -154,7 +155,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
     for (let position = reader.locate(from); position.offset < end; ) {
       const fill = reader.fill(position, window, end, true)
       if (fill.gap !== undefined) {
-        const message = `${directory} lacks offsets ${fill.gap.from} to ${fill.gap.to - 1}; run 'walrus verify'`
+        const message = `${directory} lacks offsets ${fill.gap.from} to ${fill.gap.to - 1}; run '${verifyCommand(directory, 'partition')}'`
         throw new WalrusError('SEGMENT_CORRUPT', message, { offset: fill.gap.from })
       }
       position = fill.next

@@ -38,7 +38,7 @@ export interface PageHead {
 }
 
 export function damagedObjectError(key: string, what: string): WalrusError {
-  const message = `the object ${key} in the cluster's store ${what}; restore it from the bucket's versions or a copy, or discard its records with 'walrus trim --cluster'`
+  const message = `the object ${key} in the cluster's store ${what}; restore it from the bucket's versions or a copy, or discard its records with 'walrus trim TOPIC --partition N --before OFFSET --cluster HOST:PORT'`
   return new WalrusError('SEGMENT_CORRUPT', message, { file: key })
 }
 

@@ -10,6 +10,7 @@ import {
   isDiskFull,
   isLockHeld,
   lockDirectory,
+  logFlags,
   needsClusterBackup,
   nodeFolderOf,
   requireNoNodeFolder,
@@ -125,7 +126,7 @@ async function copyFolder(request: BackupRequest, run: BackupRun, isOfStoppedNod
   const { directory, partial, clusterModule } = request
   if (!isTiered(run.fs, directory)) return copyFiles(request, run, isOfStoppedNode)
   if (clusterModule !== undefined) return runTask({ module: clusterModule, data: { tiered: directory, partial } }, run)
-  const message = `older records of the node in ${directory} are in an object store, which this package cannot read; use 'walrus backup'`
+  const message = `older records of the node in ${directory} are in an object store, which this package cannot read; use 'walrus backup TARGET ${logFlags(directory)}'`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
 }
 

@@ -13,6 +13,7 @@ import {
   isDamage,
   leaderEpochAfterLoss,
   loadHistory,
+  logFlags,
   markComplete,
   maxOf,
   maybeNoteRestore,
@@ -86,11 +87,11 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
     if (!isLog(fs, source)) throw refused(`there is no log in ${source}; select one with --dir and --namespace`)
     if (fs.exists(path.join(source, 'raft', 'partition.state')) || hasStarted(fs, source))
       throw refused(
-        `${source} already belongs to a node; start that node, or adopt a copy that 'walrus backup' has made of it`,
+        `${source} already belongs to a node; start that node, or adopt a copy made with 'walrus backup TARGET ${logFlags(source)}'`,
       )
     if (fs.exists(path.join(source, STORE_NOTE)))
       throw refused(
-        `${source} is mirrored to an object store, which may have its older records; copy the whole log with 'walrus backup', and adopt that copy`,
+        `${source} is mirrored to an object store, which may have its older records; copy the whole log with 'walrus backup TARGET ${logFlags(source)}', and adopt that copy`,
       )
     const lock = machine.lock(source)
     try {
@@ -216,7 +217,7 @@ function requireIntact(fs: FileSystem, directory: string, nowMs: number): void {
     const { file, what, position } = finding
     throw new WalrusError(
       'SEGMENT_CORRUPT',
-      `${file}: ${what}; 'walrus verify' says how to fix it, then adopt the log again`,
+      `${file}: ${what}; 'walrus verify ${logFlags(directory)}' says how to fix it, then adopt the log again`,
       { file, position },
     )
   }
@@ -252,7 +253,7 @@ export function refuseBackupAsDataDir(fs: FileSystem, directory: string): void {
   const dataDir = path.dirname(directory)
   const backup = path.join(dataDir, 'default')
   if (fs.exists(directory) || !isLog(fs, backup) || !isClusterBackup(fs, backup)) return
-  const message = `${dataDir} is a backup of a cluster, and a new node there would have none of its topics; run 'walrus cluster adopt' on a copy of it first, or start the node with an empty directory`
+  const message = `${dataDir} is a backup of a cluster, and a new node there would have none of its topics; run 'walrus cluster adopt --dir COPY' on a copy of it first, or start the node with an empty directory`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
 }
 
@@ -266,7 +267,7 @@ export function adoptedRegisters(fs: FileSystem, directory: string): Register[] 
   const text = Buffer.from(readWholeFile(fs, file)).toString()
   const registers = text.slice(text.indexOf(' ') + 1)
   if (text.startsWith(`${crc32(registers)} `)) return JSON.parse(registers) as Register[]
-  const message = `${file} is damaged; remove it and node.json, rename the folder back, and run 'walrus cluster adopt' again`
+  const message = `${file} is damaged; remove it and node.json, rename the folder back, and repeat the adoption`
   throw new WalrusError('SEGMENT_CORRUPT', message, { file })
 }
 

@@ -89,7 +89,7 @@ export function startWarnings(options: SecurityOptions & Pick<FilledNodeOptions,
     .filter((field) => !isLoopback(options[field]))
     .map(
       (field) =>
-        `${flagOf(field)} ${options[field]}: ${danger}; secure the cluster with 'walrus secret create' and ${bothNames('secretFile')}`,
+        `${flagOf(field)} ${options[field]}: ${danger}; secure the cluster with 'walrus secret create PATH' and ${bothNames('secretFile')}`,
     )
 }
 

@@ -7,6 +7,7 @@ import {
   type Remote,
   type StoredProducer,
   systemErrorCode,
+  trimCommand,
   WalrusError,
 } from '@walrus-log/core'
 import type { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
@@ -94,7 +95,7 @@ export class Tier implements Part {
     const { root, next, local } = catalog.stored(partition)
     if (isLost && next > catalog.trimmed(partition)) {
       if (before <= next) return this.#uploader.wake(partition)
-      const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; discard them, together with the earlier records in the store, with 'walrus trim --before ${before} --cluster'`
+      const message = `no replica has offsets ${next} to ${before - 1}, so their readers and all uploads wait; discard them, together with the earlier records in the store, with '${trimCommand(partition, before)}'`
       return onFailed(partition, message)
     }
     // Timestamps need not increase with offsets, so the bucket may have records that are too recent for retention to delete.

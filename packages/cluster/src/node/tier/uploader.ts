@@ -1,6 +1,6 @@
 // Uploads the partitions that this node leads to the bucket, and applies `retention` and `localRetention` to the uploaded records.
 
-import { backoffMs, type OpenPlace, systemErrorCode, type TopicConfig, TopicStore } from '@walrus-log/core'
+import { backoffMs, type OpenPlace, systemErrorCode, type TopicConfig, TopicStore, trimCommand } from '@walrus-log/core'
 import type { LocalTail, TailSurvey, TieredPartition } from '@walrus-log/store/internal/tier/types.js'
 import { leaseKey, partitionOf, type StoredEntry, storedKey, topicKey } from '../../metadata/catalog.js'
 import { isOwnTopic } from '../topics.js'
@@ -171,7 +171,7 @@ export class Uploader {
     if (!this.#isCurrent(step)) return true
     const lost = `the object ${missing.key} is missing from the cluster's store`
     if (Math.max(missing.first, trimmed) < Math.max(from, firstHere)) {
-      const message = `${lost}, and the leader no longer has all its records, so the replicas drop no more; put it back, or discard its records and all earlier ones with 'walrus trim --before ${missing.next} --cluster'`
+      const message = `${lost}, and the leader no longer has all its records, so the replicas drop no more; put it back, or discard its records and all earlier ones with '${trimCommand(partition, missing.next)}'`
       onFailed(partition, message)
       return false
     }

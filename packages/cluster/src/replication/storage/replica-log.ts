@@ -142,6 +142,10 @@ export class ReplicaLog {
     this.#beginning = undefined
   }
 
+  get directory(): string {
+    return this.#options.directory
+  }
+
   get first(): number {
     return this.#first
   }

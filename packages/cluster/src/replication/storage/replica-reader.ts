@@ -18,6 +18,7 @@ import {
   SEGMENT_HEADER_BYTES,
   SegmentReader,
   segmentFileName,
+  trimCommand,
   WalrusError,
   type WrittenEnd,
   walkHeaders,
@@ -115,7 +116,7 @@ export class ReplicaReader {
 
 /** `walrus verify --repair skip` leaves gaps. In a replica they count as corruption, because the partition has those records. */
 function gapError(directory: string, { from, to }: { from: number; to: number }): WalrusError {
-  const message = `${directory} lacks offsets ${from} to ${to - 1}, which a repair has skipped; start a node that has another replica, or else discard all records up to that point with 'walrus trim --before ${to} --cluster'`
+  const message = `${directory} lacks offsets ${from} to ${to - 1}, which a repair has skipped; start a node that has another replica, or else discard all records up to that point with '${trimCommand(directory, to)}'`
   return new WalrusError('SEGMENT_CORRUPT', message, { offset: from })
 }
 

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { verifyCommand } from '../../advice.js'
 import { WalrusError } from '../../errors.js'
 import { isBatchOfNamed } from '../../format/batch.js'
 import type { StoredProducer } from '../../format/producers-file.js'
@@ -39,7 +40,7 @@ function addSegment(fs: FileSystem, directory: string, base: number, end: number
       if (isBatchOfNamed(region, at)) noteBatch(table, region, at, end)
     })
     if (offset >= end) return
-    const message = `${name} is damaged at offset ${offset}; run 'walrus verify'`
+    const message = `${name} is damaged at offset ${offset}; run '${verifyCommand(directory, 'partition')}'`
     throw new WalrusError('SEGMENT_CORRUPT', message, { file: name, offset })
   } finally {
     file.close()

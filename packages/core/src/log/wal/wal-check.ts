@@ -1,5 +1,6 @@
 // Lets a read-only process check whether a partition's segments contain everything in its write-ahead log.
 
+import { verifyCommand } from '../../advice.js'
 import { WalrusError } from '../../errors.js'
 import type { WalEntry } from '../../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
@@ -32,7 +33,7 @@ export class WalCheck {
     if (problem === undefined || (problem.isLost && skip)) return
     if (problem.isLost) throw walLost(directory, problem)
     const { file, position, what } = problem
-    const message = `${file} ${what}; open the log for writing once, or run 'walrus verify --repair skip': both replay it`
+    const message = `${file} ${what}; open the log for writing once, or run '${verifyCommand(directory, 'partition', 'skip')}': both replay it`
     throw new WalrusError('SEGMENT_CORRUPT', message, { file, position })
   }
 

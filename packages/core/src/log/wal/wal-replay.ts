@@ -2,6 +2,7 @@
 // The order is always: write, sync, clear the ticket, and only then remove the WAL files.
 
 import path from 'node:path'
+import { verifyCommand } from '../../advice.js'
 import { pushAll } from '../../arrays.js'
 import { isWalrusError, systemErrorCode, WalrusError } from '../../errors.js'
 import { FORMAT_VERSION, SEGMENT_HEADER_BYTES } from '../../format/layout.js'
@@ -191,7 +192,7 @@ export function lossOf(directory: string, { damage: [first] }: WalContents): Wal
 export function walLost(directory: string, { file, position, what }: WalProblem): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} ${what}, so ${directory} may have lost acknowledged records; restore the log from a backup, or accept what is left with 'walrus verify --repair skip', or with recovery: 'skip' or 'truncate'`,
+    `${file} ${what}, so ${directory} may have lost acknowledged records; restore the log from a backup, or accept what is left with '${verifyCommand(directory, 'partition', 'skip')}', or with recovery: 'skip' or 'truncate'`,
     { file, position },
   )
 }
