@@ -194,6 +194,18 @@ test("another process's trim or alteration shows in every call that can wait", a
   expect(seen).toMatchObject({ offsets: 1, consume: [4], config: 2, stats: 3 })
 })
 
+test("a producer's first record without a key goes to a random partition, and the next ones take turns", async () => {
+  const seen = await compare(places(), async ({ walrus }, see) => {
+    const topic = await open(walrus, 'spread', { partitions: 4, durability: 'os' })
+    const firsts = await Promise.all(numbers(0, 24).map((value) => topic.producer().append(value)))
+    await see('starts vary', () => firsts.some(({ partition }) => partition !== firsts[0].partition))
+    const used = new Set<number>()
+    for (const value of numbers(0, 4)) used.add((await topic.append(value)).partition)
+    await see('partitions used', () => used.size)
+  })
+  expect(seen).toEqual({ 'starts vary': true, 'partitions used': 4 })
+})
+
 describe('calls that are not awaited', () => {
   test('take effect in their order, if they are of one kind', async () => {
     const seen = await compare(places(), async ({ walrus }, see) => {
