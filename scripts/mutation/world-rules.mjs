@@ -30,6 +30,7 @@ import { SCHEDULING_RULES } from './rules/scheduling.mjs'
 import { SECURE_STATES_RULES } from './rules/secure-states.mjs'
 import { SECURING_RULES } from './rules/securing.mjs'
 import { SHARED_LOG_RULES } from './rules/shared-log.mjs'
+import { SHARED_MIRROR_RULES } from './rules/shared-mirror.mjs'
 import { STORE_CLIENT_RULES } from './rules/store/store-client.mjs'
 import { STORE_COLD_RULES } from './rules/store/store-cold.mjs'
 import { STORE_DURABILITY_RULES } from './rules/store/store-durability.mjs'
@@ -646,6 +647,7 @@ export const WORLD_RULES = [
   ...PAUSE_RULES,
   ...LOSS_RULES,
   ...SHARED_LOG_RULES,
+  ...SHARED_MIRROR_RULES,
   ...SECURE_STATES_RULES,
   ...STORE_TIER_RULES,
   ...KAFKA_ADMIN_RULES,

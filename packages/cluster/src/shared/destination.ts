@@ -7,7 +7,8 @@ import { machineOf } from './this-machine.js'
 
 const makeDestination: MakeDestination = (given) => {
   const data = given as SharedLogData
-  return sharedDestination({ machine: machineOf(data), timeoutMs: data.timeoutMs, durability: data.options.durability })
+  const { timeoutMs, options, wasMirrored } = data
+  return sharedDestination({ machine: machineOf(data), timeoutMs, durability: options.durability, wasMirrored })
 }
 
 export default makeDestination

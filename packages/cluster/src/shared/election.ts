@@ -205,6 +205,11 @@ export class Election {
     this.link?.calls.ask(undefined, 'prefer', this.#asksToOwn).catch(() => {})
   }
 
+  /** Ends the pause in which this process leaves the files to the others. */
+  stopDeferring(): void {
+    this.#mayOwnAtMs = 0
+  }
+
   /** Rejects if this process is the owner, and cannot close the files cleanly. */
   async close(): Promise<void> {
     this.#isClosed = true

@@ -1,12 +1,19 @@
 import { unmirroredOwnerError } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import { storeFencedError } from '@walrus-log/actors/internal/log/shared/errors.js'
 import type { OwnerState, SentEvent } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import { encodeError, systemErrorCode } from '@walrus-log/core'
+import { encodeError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'
 import type { SharedMachine } from './shared-machine.js'
 
 /** How long a closing process waits for an owner that does not run. The lease then expires by itself. */
 const DEPART_MS = 2000
+
+const notStored = (cause: Error): WalrusError =>
+  new WalrusError(
+    'STORE_UNAVAILABLE',
+    `the object store may lack the last changes; keep the log's directory, from which another process or the next open uploads them (${cause.message})`,
+    { cause },
+  )
 
 /**
  * One process's part in the mirror, which belongs to the host and outlives each owner. The process declares that it has the log open, so that
@@ -16,6 +23,7 @@ export class HostMirror {
   onEvent: (event: SentEvent) => void = () => {}
   readonly #client: OwnerClient
   readonly #machine: SharedMachine
+  readonly #wasMirrored: Int32Array
   /** Each gives a timeout to a call that waits without one. Undefined once the log is closing. */
   #unlimited: Set<() => void> | undefined = new Set()
   #term: string | undefined
@@ -23,15 +31,23 @@ export class HostMirror {
   #failedTerm: string | undefined
   #hasLeft = false
 
-  constructor(client: OwnerClient, machine: SharedMachine) {
+  /** See `SharedLogData.wasMirrored`. */
+  constructor(client: OwnerClient, machine: SharedMachine, wasMirrored: Int32Array = new Int32Array(1)) {
     this.#client = client
     this.#machine = machine
+    this.#wasMirrored = wasMirrored
+    if (wasMirrored[0] === 0) return
+    // This thread replaces one that has died, and must not open the store as a newcomer would.
+    client.election.mirroring = 'mirrored'
+    client.hasChanged = true
+    machine.declare('mirrored')
   }
 
   takeState({ term, pid, storeUrl, isFenced }: OwnerState): void {
     const { election } = this.#client
     election.isFenced ||= isFenced
     if (election.mirroring !== 'mirrored') election.mirroring = storeUrl === undefined ? 'unmirrored' : 'mirrored'
+    this.#wasMirrored[0] = Number(election.mirroring === 'mirrored')
     // A fenced host has lost the log, so a process that opens it anew may restore it.
     this.#machine.declare(election.isFenced || this.#hasLeft ? undefined : election.mirroring)
     if (term === this.#term) return
@@ -105,8 +121,9 @@ export class HostMirror {
     try {
       await this.changesStored()
     } catch (error) {
-      // The declaration stays, so that a closing owner does not wait again in order to release the lease.
-      if (!['STORE_UNAVAILABLE', 'NO_QUORUM'].includes(systemErrorCode(error))) await this.#depart()
+      // After a timeout the declaration stays, so that a closing owner does not wait again in order to release the lease.
+      if (['STORE_UNAVAILABLE', 'NO_QUORUM'].includes(systemErrorCode(error))) throw notStored(error as Error)
+      await this.#depart()
       throw error
     }
     await this.#depart()
@@ -118,6 +135,8 @@ export class HostMirror {
     if (election.mirroring !== 'mirrored') return
     this.#hasLeft = true
     this.#machine.declare(undefined)
+    // There may be no other process left to release the lease.
+    election.stopDeferring()
     const abort = (): void => {
       if (election.failure !== undefined) throw election.failure
     }

@@ -25,6 +25,8 @@ export interface SharedDestinationOptions {
   timeoutMs: number
   /** This process's default for new topics. */
   durability: Durability
+  /** See `SharedLogData.wasMirrored`. */
+  wasMirrored?: Int32Array | undefined
 }
 
 const NOT_CONNECTED = new WalrusError('NOT_CONNECTED', 'the shared log has no owner at the moment; retry')
@@ -42,7 +44,8 @@ const byFiles = (): never => {
 }
 
 /** Every call is safe to repeat at the next owner: batches, schedules and transactions are numbered, and other changes name what they expect. */
-export function sharedDestination({ machine, timeoutMs, durability }: SharedDestinationOptions): Destination {
+export function sharedDestination(given: SharedDestinationOptions): Destination {
+  const { machine, timeoutMs, durability, wasMirrored } = given
   const heartbeats = new Heartbeats(heartbeat)
   const client = new OwnerClient(
     machine,
@@ -50,7 +53,7 @@ export function sharedDestination({ machine, timeoutMs, durability }: SharedDest
     () => heartbeats.joined,
     () => updates.onElectionChanged(),
   )
-  const mirror = new HostMirror(client, machine)
+  const mirror = new HostMirror(client, machine, wasMirrored)
   const updates = new OwnerUpdates(client, mirror)
 
   function heartbeat(wanted: () => DistantMember | undefined): Promise<Attendance | null> {

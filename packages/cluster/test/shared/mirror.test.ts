@@ -1,7 +1,10 @@
 // The mirror and its lease belong to the host, so a takeover does not show in them.
 
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import { Walrus } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
+import { HostMirror } from '#cluster/shared/host-mirror.js'
 import { until } from '../../../core/test/support/waiting.js'
 import { memoryServer } from '../../../store/test/support/memory-server.js'
 import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
@@ -17,6 +20,8 @@ async function mirroredHost() {
     ...server.store,
     credentials: { ...server.store.credentials, accessKeyId },
   })
+  const commits = () => [...server.objects].filter(([key]) => key.includes('commits/')).map(([, bytes]) => bytes)
+  const isRelease = (commit: Buffer) => commit.includes('"isClosing"')
   const host = {
     directory: temporaryDirectory(),
     store: { ...server.store, everyMs: 20 },
@@ -25,8 +30,8 @@ async function mirroredHost() {
     withKey,
     isDown: false,
     refusedKey: undefined as string | undefined,
-    releases: () =>
-      [...server.objects].filter(([key, bytes]) => key.includes('commits/') && bytes.includes('"isClosing"')).length,
+    releases: () => commits().filter(isRelease).length,
+    isReleased: () => isRelease(commits().at(-1)!),
     async storedValues(topic: string): Promise<unknown[]> {
       await using bucket = await Walrus.open(server.store.url, { store: withKey('other'), readOnly: true })
       return await valuesOf(await bucket.topic(topic))
@@ -67,7 +72,21 @@ test('local appends continue when the owner is killed during an outage, and the 
   expect(await host.storedValues('precious')).toEqual(numbers(0, 4))
 })
 
-test("an owner that closes during an outage leaves its waiting 'store' appends to its successor", async () => {
+test('a topic with offloaded segments opens at a takeover during an outage', { tags: 'deep' }, async () => {
+  const host = await mirroredHost()
+  const owner = await startSharer(host.directory, { store: host.store })
+  const walrus = await openShared(host.directory, { store: host.impatient })
+  const topic = await walrus.topic('t', { codec: 'json', segmentEntries: 10, localRetention: { bytes: 1 } })
+  for (const number of numbers(0, 50)) await topic.append(number)
+  await until(() => topic.stats().then(({ localBytes, storedBytes }) => localBytes! < storedBytes))
+  host.isDown = true
+  await kill(owner)
+  expect(await topic.append(50)).toMatchObject({ offset: 50 })
+})
+
+test("an owner that closes during an outage leaves its waiting 'store' appends to its successor", {
+  tags: 'deep',
+}, async () => {
   const host = await mirroredHost()
   const owner = await openShared(host.directory, { store: { ...host.store, timeoutMs: 3_600_000 } })
   const walrus = await openShared(host.directory, { store: host.store })
@@ -149,46 +168,53 @@ test('processes that close at once store their records, and release the lease', 
   for (const [index, walrus] of all.entries()) await (await walrus.topic('orders', { codec: 'json' })).append(index)
   await Promise.all(all.map((walrus) => walrus.close()))
   expect(await host.storedValues('orders')).toEqual([0, 1])
-  expect(host.releases()).toBeGreaterThan(0)
+  expect(host.isReleased()).toBe(true)
 })
 
 test('during an outage, close rejects in each process that has changed the log, and the others continue', async () => {
   const host = await mirroredHost()
-  const open = () => openShared(host.directory, { store: host.impatient })
-  const [owner, script, reader, survivor] = [await open(), await open(), await open(), await open()]
-  const orders = await script.topic('orders', { codec: 'json' })
-  await reader.topic('orders', { create: false })
+  const first = await startSharer(host.directory, { store: host.store })
+  const owner = await openShared(host.directory, { store: host.impatient })
+  await owner.topic('orders', { codec: 'json' })
   host.isDown = true
-  await orders.append(0)
-  await reader.close()
+  await kill(first)
+  await reports(owner, 'owner-changed')
+  const open = () => openShared(host.directory, { store: host.impatient })
+  const [script, reader] = await Promise.all([open(), open()])
+  const [written, read] = await Promise.all([script, reader].map((each) => each.topic('orders', { create: false })))
+  await written.append(0)
   await expect(script.close()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
+  expect(await valuesOf(read)).toEqual([0])
+  await reader.close()
+
+  const survivor = await open()
   await expect(owner.close()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
   await (await survivor.topic('orders')).append(1)
 })
 
-test('close ends a commit that waits for the store', async () => {
+test('close ends a commit that waits for the store', { tags: 'deep' }, async () => {
   const host = await mirroredHost()
-  await openShared(host.directory, { store: host.impatient })
+  const owner = await startSharer(host.directory, { store: host.store })
   const worker = await openShared(host.directory, { store: host.impatient })
-  const orders = await worker.topic('orders', { codec: 'json' })
+  const orders = await worker.topic('orders', { codec: 'json', durability: 'store' })
   await orders.append(0)
-  await orders.alter({ durability: 'store' }).catch(() => {})
-  await until(() =>
-    worker.stored().then(
-      () => true,
-      () => false,
-    ),
-  )
   const handled = orders.consumer('billing').each(() => {
     host.isDown = true
   })
   await until(() => host.isDown && worker.stats().store!.lagBytes > 0)
-  await Promise.all([expect(worker.close()).rejects.toThrow(), handled.catch(() => {})])
+  await kill(owner)
+  await reports(worker, 'store-failed')
+  await Promise.all([
+    expect(worker.close()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }),
+    handled.catch(() => {}),
+  ])
 })
 
-test('the end of an outage is reported, even if the owner that reported its start has ended', async () => {
+test('the end of an outage is reported, even if the owner that reported its start has ended', {
+  tags: 'deep',
+}, async () => {
   const host = await mirroredHost()
-  const owner = await startSharer(host.directory, { store: { ...host.impatient, ...host.withKey('first') } })
+  const owner = await startSharer(host.directory, { store: { ...host.withKey('first'), everyMs: 20, timeoutMs: 5000 } })
   const walrus = await openShared(host.directory, { store: host.store })
   host.refusedKey = 'first'
   await walrus.topic('orders')
@@ -197,7 +223,7 @@ test('the end of an outage is reported, even if the owner that reported its star
   await reports(walrus, 'store-recovered')
 })
 
-test('a process that the store refuses becomes the owner only if no other does', async () => {
+test('a process that the store refuses becomes the owner only if no other does', { tags: 'deep' }, async () => {
   const host = await mirroredHost()
   const owner = await startSharer(host.directory, { store: host.store })
   const walrus = await openShared(host.directory, { store: host.withKey('expired') })
@@ -213,6 +239,7 @@ test('a process that the store refuses becomes the owner only if no other does',
 
 test.each(['without a store', 'with a store', 'with another store'])(
   'a process %s is refused between two owners that differ in that',
+  { tags: 'deep' },
   async (kind) => {
     const host = await mirroredHost()
     const theirs = kind === 'with a store' ? {} : { store: host.store }
@@ -229,3 +256,46 @@ test.each(['without a store', 'with a store', 'with another store'])(
     })
   },
 )
+
+test('a process that exits without close waits until the records that it has sent are stored', {
+  tags: 'deep',
+}, async () => {
+  const host = await mirroredHost()
+  const store = { ...host.store, everyMs: 3_600_000 }
+  const owner = await openShared(host.directory, { store })
+  await owner.topic('orders', { codec: 'json' })
+  const program = `
+    const { Walrus } = await import('@walrus-log/actors')
+    const walrus = await Walrus.open(${JSON.stringify(host.directory)}, ${JSON.stringify({ shared: true, store })})
+    const orders = await walrus.topic('orders')
+    orders.producer().send(0)`
+  await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { cwd: import.meta.dirname })
+  expect(await host.storedValues('orders')).toEqual([0])
+})
+
+/** A client whose owner answers every call with `state`. */
+function clientOf(version: number, state: object) {
+  const link = { version, pid: 7, calls: { ask: async () => state } }
+  const election = { link, isFenced: false, mirroring: undefined }
+  return { election, link, repeat: (_: unknown, attempt: (given: typeof link) => unknown) => attempt(link) }
+}
+
+const MIRRORED = { term: 'first', pid: 6, storeUrl: 's3://bucket/shop', isFenced: false }
+
+test('an owner of version 1 without a store is reported, and stored() rejects', async () => {
+  const unmirrored = { ...MIRRORED, term: 'second', pid: 7, storeUrl: undefined }
+  const mirror = new HostMirror(clientOf(1, unmirrored) as never, { declare() {} } as never)
+  const events: string[] = []
+  mirror.onEvent = ({ type }) => void events.push(type)
+  for (const state of [MIRRORED, unmirrored, unmirrored]) mirror.takeState(state as never)
+  expect(events).toEqual(['store-failed'])
+  await expect(mirror.stored(false)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'store' })
+})
+
+test('a restarted forwarding thread still knows that the host has kept the mirror', () => {
+  const wasMirrored = new Int32Array(1)
+  const [first, second] = [clientOf(2, MIRRORED), clientOf(2, MIRRORED)]
+  new HostMirror(first as never, { declare() {} } as never, wasMirrored).takeState(MIRRORED as never)
+  new HostMirror(second as never, { declare() {} } as never, wasMirrored)
+  expect(second.election.mirroring).toBe('mirrored')
+})

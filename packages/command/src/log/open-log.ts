@@ -2,7 +2,14 @@
 
 import type { OpenOptions, Topic, Walrus } from '@walrus-log/actors'
 import { TextClient } from '@walrus-log/cluster/internal/text/text-client.js'
-import { isWalrusError, WalrusError } from '@walrus-log/core'
+import {
+  isDirectoryShared,
+  isLockHeld,
+  isWalrusError,
+  processWarning,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { parseAddress } from '../options/option-values.js'
 import type { Output } from '../output/output.js'
@@ -59,7 +66,13 @@ async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Pro
   try {
     return await use(walrus)
   } finally {
-    await walrus.close()
+    await walrus.close().catch((error: Error) => {
+      // The command has done its work, and the applications that share the log will upload it.
+      const { directory } = walrus
+      if (systemErrorCode(error) !== 'STORE_UNAVAILABLE' || !isLockHeld(directory) || !isDirectoryShared(directory))
+        throw error
+      processWarning(error.message, 'WALRUS_NOT_STORED')
+    })
   }
 }
 

@@ -20,6 +20,8 @@ export interface SharedLogData {
   options: FilledLogOptions
   /** The broadcast channel on which the opening thread runs `store.credentials`, if that is a function. */
   credentialsChannel: string | undefined
+  /** A word of shared memory that outlives the forwarding thread. That thread sets it to 1 once it has seen the log mirrored. */
+  wasMirrored?: Int32Array | undefined
 }
 
 /** How the processes of a host have a shared log open: with the option `store`, or without it. */
