@@ -99,6 +99,7 @@ export class OneHost {
     const options = checkOpenOptions({ ...this.#options, onEvent, writerThreadsMax: 1, laneBytesMax: LANE_BYTES_MAX })
     let host!: SharedHost
     switchTo(main.machine)
+    const wasMirrored = new Int32Array(1)
     const log = new ForwardedLog({
       opener: main,
       laneBytesMax: LANE_BYTES_MAX,
@@ -113,7 +114,7 @@ export class OneHost {
         sharer.forwarder = thread
         if (main.isOver) thread.end()
         const machine = this.#machineOf(sharer, thread, options)
-        const destination = sharedDestination({ machine, timeoutMs: TIMEOUT_MS, durability: 'disk' })
+        const destination = sharedDestination({ machine, timeoutMs: TIMEOUT_MS, durability: 'disk', wasMirrored })
         return { machine: thread.machine, post: thread.post, end: thread.end, destination }
       },
     })

@@ -150,6 +150,7 @@ function dataOf(location: LogLocation, credentialsChannel: string | undefined): 
     timeoutMs: timeoutMsOf(location.options),
     options: { ...options, shared: false, store: sent },
     credentialsChannel,
+    wasMirrored: store === undefined ? undefined : new Int32Array(new SharedArrayBuffer(4)),
   }
 }
 
@@ -163,7 +164,8 @@ export class SharedHost extends ForwardingHost {
   #state: OwnerState | undefined
   /** Set by `beginReading`, before any topic is opened. */
   #pool: ReaderPool | undefined
-  #hasStoredAtExit = false
+  /** The second wait covers the records that were still being sent during the first. */
+  #exitWaitsLeft = 2
 
   /** The host's `name` is the namespace's directory. */
   constructor(host: ForwardingHostOptions, options: FilledLogOptions) {
@@ -265,9 +267,9 @@ export class SharedHost extends ForwardingHost {
   }
 
   beforeExit(): void {
-    if (!this.memory.hasStore || this.#hasStoredAtExit) return
-    this.#hasStoredAtExit = true
+    if (!this.memory.hasStore || this.#exitWaitsLeft-- <= 0) return
     this.#shared.changesStored().catch((error: Error) => {
+      this.#exitWaitsLeft = 0
       const message = `the process is exiting with changes that may not be in ${this.#state!.storeUrl ?? 'its store'}: ${error.message}`
       processWarning(message, 'WALRUS_NOT_STORED')
     })
