@@ -20,8 +20,15 @@ class Witness {
   }
 }
 
+interface Counter {
+  add(): void
+  plan(): void
+  ring(): void
+  onRecords(): void
+}
+
 const counter = (witness: Witness) =>
-  defineJournaledActor({
+  defineJournaledActor<Counter, number, number>({
     initial: () => witness.note('initial', 0),
     apply: (count: number, step: number) => witness.note('apply', count + step),
     snapshot: (count) => witness.note('snapshot', count),
@@ -38,7 +45,7 @@ const counter = (witness: Witness) =>
           witness.note('after persist')
           await whenDurable(() => witness.note('whenDurable'))
         },
-        plan: (): void => void (remind('soon', { afterMs: 1 }) as unknown as { ring(): void }).ring(),
+        plan: (): void => void remind('soon', { afterMs: 1 }).ring(),
         ring: () => witness.note<void>('reminder'),
         onRecords: () => witness.note<void>('onRecords'),
       }),
