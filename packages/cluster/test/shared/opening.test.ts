@@ -84,7 +84,7 @@ test('a process neither takes over nor joins another directory that has replaced
   fs.renameSync(directory, `${directory}.old`)
   fs.mkdirSync(directory)
   expect(() => machine.own()).toThrow(/replaced/)
-  await expect(machine.connect()).rejects.toThrow(/replaced/)
+  await expect(machine.connect(false)).rejects.toThrow(/replaced/)
   expect(fs.readdirSync(directory)).toEqual([])
 })
 

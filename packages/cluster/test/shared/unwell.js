@@ -5,7 +5,8 @@ import { openSync } from 'node:fs'
 const [directory, entry] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))
 const { Walrus } = await import(entry)
-const onEvent = (event) => event.type === 'task-failed' && process.send({ failed: event.error.message })
+/** @param {import('@walrus-log/actors').WalrusEvent} event */
+const onEvent = (event) => event.type === 'task-failed' && process.send?.({ failed: event.error.message })
 const topic = await (await Walrus.open(directory, { shared: true, onEvent })).topic('t', { codec: 'json' })
 
 function leak() {
@@ -14,16 +15,17 @@ function leak() {
   } catch {}
 }
 
+/** @type {Record<string, () => Promise<unknown>>} */
 const commands = {
   append: () => topic.append('own'),
   schedule: () => topic.schedule('later', { afterMs: 3_600_000 }),
   consume: () => topic.consumer('script', { follow: false }).each(() => {}),
-  leak: async () => setInterval(leak, 5, leak()),
+  leak: async () => [leak(), setInterval(leak, 5)],
 }
 process.on('message', (name) =>
-  commands[name]().then(
-    () => process.send({ outcome: 'ok' }),
-    (error) => process.send({ outcome: error.message }),
+  commands[String(name)]().then(
+    () => process.send?.({ outcome: 'ok' }),
+    (error) => process.send?.({ outcome: error.message }),
   ),
 )
-process.send({ outcome: 'open' })
+process.send?.({ outcome: 'open' })
