@@ -9,24 +9,29 @@ describe.each([
   ['is still shorter', named('new', 2)],
   ['has passed the old end', named('new', 8)],
 ])('when the restored log %s', (_, fresh) => {
-  test('a group gets the new records, and its late commit moves no cursor', async () => {
-    const { orders, run, save, restore, begin, done } = await scene()
-    const consumer = await run(() => orders.consumer('billing', { checkpoint: 'manual' }))
-    await run(() => appendAll(orders, named('kept', 2)).then(() => consumer.read()))
-    await run(() => consumer.commit())
-    await save()
-    await run(() => appendAll(orders, named('lost', 4)))
-    expect(await run(() => consumer.read())).toHaveLength(4)
-    const committing = begin(() => consumer.commit()).catch(() => {})
-    await restore(fresh)
-    await done(committing)
-    const { partitions } = await run(() => orders.describeGroup('billing'))
-    expect(partitions).toMatchObject([{ cursor: 2 }])
-    const records = await run(() => consumer.read({ wait: true }))
-    expect(records.map(({ value }) => value)).toEqual(fresh)
-    await run(() => consumer.commit())
-    expect((await run(() => orders.describeGroup('billing'))).lag).toBe(0)
-  })
+  test.each([0, 3])(
+    'a group gets the new records, and its late commit moves no cursor (%i grants are lost)',
+    async (grants) => {
+      const { orders, run, save, restore, begin, done } = await scene()
+      const join = () => orders.consumer('billing', { checkpoint: 'manual' })
+      let consumer = await run(join)
+      await run(() => appendAll(orders, named('kept', 2)).then(() => consumer.read()))
+      await run(() => consumer.commit())
+      await save()
+      for (let grant = 0; grant < grants; grant++) consumer = await run(() => consumer.close().then(join))
+      await run(() => appendAll(orders, named('lost', 4)))
+      expect(await run(() => consumer.read())).toHaveLength(4)
+      const committing = begin(() => consumer.commit()).catch(() => {})
+      await restore(fresh)
+      await done(committing)
+      const { partitions } = await run(() => orders.describeGroup('billing'))
+      expect(partitions).toMatchObject([{ cursor: 2 }])
+      const records = await run(() => consumer.read({ wait: true }))
+      expect(records.map(({ value }) => value)).toEqual(fresh)
+      await run(() => consumer.commit())
+      expect((await run(() => orders.describeGroup('billing'))).lag).toBe(0)
+    },
+  )
 
   test('a stage transforms each new record once', async () => {
     const { walrus, orders, sharer, run, save, restore, until } = await scene()
@@ -122,6 +127,11 @@ test('a lost trim, a lost partition and a lost cursor log are forgotten too', as
   expect((await run(() => open(walrus, 'grown'))).config.partitions).toBe(1)
 })
 
+interface Counter {
+  add(amount: number): Promise<number>
+  sum(): Promise<number>
+}
+
 const counter = defineJournaledActor({
   initial: 0,
   apply: (sum: number, amount: number) => sum + amount,
@@ -136,7 +146,7 @@ test.each([
   ['an entity', async (walrus: Walrus) => (await walrus.entities(counter, { topic: 'sums', partitions: 1 })).get('a')],
 ])('%s loads its state again', async (_, find) => {
   const { walrus, host, run, save, restore } = await scene()
-  const { ask } = await run(async () => ({ ask: (await find(walrus)).ask }))
+  const { ask } = await run(async () => ({ ask: (await find(walrus)).ask as unknown as Counter }))
   await run(() => ask.add(1))
   await save()
   expect(await run(() => ask.add(10))).toBe(11)
