@@ -96,7 +96,17 @@ export const FAULTS = {
 
   'a kill': (story) => kill(story, 0),
 
-  'a kill, with a successor that is slow to start': (story) => kill(story, SESSION_TIMEOUT_MS + 1000),
+  async 'a kill, with a successor that is slow to start'(story) {
+    const delayMs = SESSION_TIMEOUT_MS + 1000
+    const limits = await kill(story, delayMs)
+    // While the survivors commit, each claim has to read the cursor log, so the claims take effect one by one.
+    await story.pass(delayMs - 50)
+    for (let ms = 0; ms < 200; ms += 2) {
+      story.burst(4)
+      await story.pass(2)
+    }
+    return limits
+  },
 
   async 'a record that crashes its worker'(story) {
     story.send({ ms: 0, partition: below(story.stage.random, PARTITIONS), isCrashing: true })
@@ -139,7 +149,8 @@ async function kill(story: Story, delayMs: number): Promise<Limits> {
   const victim = story.victim()
   const killedMs = story.stage.nowMs()
   if (delayMs > 0) story.stage.delayNextCoordinator!(delayMs)
-  story.kill(victim)
+  // A join that waits too would put all claims before the first grant.
+  story.kill(victim, delayMs + RESTART_MS)
   return {
     waitMs: () => Math.max(SESSION_TIMEOUT_MS, delayMs) + SLACK_MS,
     // The last commit may have been in flight.
@@ -307,9 +318,9 @@ export class Story {
     worker.process.enter(() => void worker.stop(deadlineMs).then(() => this.#end(worker), this.#fail))
   }
 
-  kill(worker: Worker): void {
+  kill(worker: Worker, restartMs = RESTART_MS): void {
     this.#end(worker)
-    this.#restartsMs.push(this.stage.nowMs() + RESTART_MS)
+    this.#restartsMs.push(this.stage.nowMs() + restartMs)
   }
 
   #end(worker: Worker): void {
