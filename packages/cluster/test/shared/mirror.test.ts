@@ -132,7 +132,11 @@ test.each([
   if (isDown) await topics[0].append('lost')
   host.isDown = false
 
-  for (const walrus of both) await reports(walrus, 'store-fenced')
+  for (const { events } of both) {
+    const outcome = () => events.find(({ type }) => type === 'store-fenced' || type === 'store-takeover')
+    await until(() => outcome() !== undefined)
+    expect(outcome()!.type).toBe('store-fenced')
+  }
   const isOwner = ({ events }: Sharer) => events.some((event) => event.type === 'owner-changed' && event.isThisProcess)
   await until(() => both.some(isOwner))
   // The owner closes first, so the other process is left without one.
