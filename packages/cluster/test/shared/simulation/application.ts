@@ -4,19 +4,22 @@ import type { Consumer, Entities, Producer, Topic, Walrus } from '@walrus-log/ac
 import { systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../../core/test/support/random.js'
 import type { Sharer } from '../one-host.js'
-import { nameOf, type Sent, type StoredRecord } from './ledger.js'
+import { nameOf, recordValue, type Sent, type StoredRecord } from './ledger.js'
 import type { Worker } from './rules/repeats.js'
 import type { Scene } from './scene.js'
 import { COUNTER_KEYS, type Counter, openCounters, openTopics, type Topics } from './topics.js'
 
 /** The longest pauses of an activity. It hurries only around a fault, because idle time costs little to simulate. */
 const PAUSE_MS_HURRIED = 200
-const PAUSE_MS = 4000
+const PAUSE_MS = 6000
 const RETRY_MS = 200
 /** Longer than most faults. */
 const LONG_JOB_MS = 15_000
 /** After these errors, a call may still take effect. */
 const IN_DOUBT = ['UNKNOWN_OUTCOME', 'ASK_TIMEOUT', 'ACTOR_FAILED', 'LOG_DIVERGED']
+
+/** Sets the time as of which a reader's error is judged. Default: when the error arrives. */
+type Began = (ms: number) => void
 
 export interface Opened {
   walrus: Walrus
@@ -35,7 +38,8 @@ export class Application {
   isIdle = false
   #opened: Opened | undefined
   readonly #scene: Scene
-  readonly #wakes = new Set<() => void>()
+  /** By activity: ends its pause. */
+  readonly #wakes = new Map<string, () => void>()
   #hurriesUntilMs = 0
   #isStopping = false
 
@@ -67,7 +71,12 @@ export class Application {
 
   hurry(ms: number): void {
     this.#hurriesUntilMs = this.#scene.nowMs + ms
-    for (const wake of [...this.#wakes]) wake()
+    this.wake([...this.#wakes.keys()])
+  }
+
+  /** Lets the activities take their next step soon. */
+  wake(activities: string[]): void {
+    for (const activity of activities) this.#wakes.get(activity)?.()
   }
 
   /** Begins no more changes. The consumers go on. */
@@ -157,10 +166,10 @@ export class Application {
   async #repeat(activity: string, step: (next: () => string) => Promise<unknown>): Promise<void> {
     let count = 0
     this.progressMs.set(activity, -1)
-    for (; !this.#isStopping; await this.#rest()) {
+    for (; !this.#isStopping; await this.#rest(activity)) {
       const startMs = this.#scene.nowMs
       try {
-        await step(() => `${this.sharer.pid}.${count++}`)
+        await step(() => recordValue(this.sharer.pid, count++))
         this.progressMs.set(activity, startMs)
       } catch (error) {
         this.#failed(activity, error, startMs)
@@ -192,7 +201,7 @@ export class Application {
     const member = (
       topic: Topic<string>,
       group: string,
-      use: (consumer: Consumer<string>, began: () => void) => Promise<unknown>,
+      use: (consumer: Consumer<string>, began: Began) => Promise<unknown>,
     ): void =>
       void this.#keep(group, async (began) => {
         const consumer = topic.consumer(group)
@@ -201,12 +210,14 @@ export class Application {
     member(events, 'stage', (stage) =>
       stage.transform(({ value }, transaction) => void transaction.append(derived, value)),
     )
-    member(jobs, 'workers', (consumer) => {
+    member(jobs, 'workers', (consumer, began) => {
       const worker = { sharer: this.sharer, hasFailed: false }
       return consumer
         .each((record) => this.#work(nameOf(record), worker), { parallel: 16 })
         .catch((error) => {
           worker.hasFailed = true
+          // `each` lets the running jobs end before it rejects.
+          began(scene.nowMs - LONG_JOB_MS - 500)
           throw error
         })
     })
@@ -217,7 +228,7 @@ export class Application {
       member(topic, group, async (consumer, began) => {
         for (;;) {
           const records = await consumer.read({ wait: true })
-          began()
+          began(scene.nowMs)
           for (const record of records) ledger.handled[group].add(nameOf(record))
           await this.#sleep(40 * random())
           await consumer.commit()
@@ -239,13 +250,13 @@ export class Application {
     scene.ledger.handled.workers.add(job)
   }
 
-  /** Restarts a reader whenever it fails. An error is judged as of the reader's last call of `began`, or else as of its arrival. */
-  async #keep(activity: string, run: (began: () => void) => Promise<void>): Promise<void> {
+  /** Restarts a reader whenever it fails. */
+  async #keep(activity: string, run: (began: Began) => Promise<void>): Promise<void> {
     for (; !this.isClosing; await this.#sleep(RETRY_MS)) {
       let startMs: number | undefined
       try {
-        await run(() => {
-          startMs = this.#scene.nowMs
+        await run((ms) => {
+          startMs = ms
         })
         throw new Error('it has ended')
       } catch (error) {
@@ -266,17 +277,17 @@ export class Application {
     return new Promise((resolve) => this.sharer.main.machine.after(ms, resolve))
   }
 
-  /** The pause between two steps, which `hurry` shortens. */
-  #rest(): Promise<void> {
+  /** The pause between two steps, which `wake` shortens. */
+  #rest(activity: string): Promise<void> {
     const { random, nowMs } = this.#scene
     if (nowMs < this.#hurriesUntilMs) return this.#sleep(PAUSE_MS_HURRIED * random())
     return new Promise((resolve) => {
       const end = (): void => {
-        this.#wakes.delete(wake)
+        if (this.#wakes.get(activity) === wake) this.#wakes.delete(activity)
         resolve()
       }
       const wake = (): void => void this.#sleep(PAUSE_MS_HURRIED * random()).then(end)
-      this.#wakes.add(wake)
+      this.#wakes.set(activity, wake)
       void this.#sleep(PAUSE_MS * random()).then(end)
     })
   }

@@ -6,6 +6,7 @@ import type { WalrusEvent } from '@walrus-log/actors'
 import { readWholeFile } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
 import { below } from '../../../../core/test/support/random.js'
+import { randomFaults } from '../../../../store/test/support/simulated-store.js'
 import { oneOf } from '../../world/events.js'
 import { DIRECTORY, TIMEOUT_MS } from '../one-host.js'
 import type { Ailment } from './ailments.js'
@@ -41,6 +42,15 @@ export const FAULTS = {
   'kill the owner': { inflict: ({ owner }) => owner.kill() },
   'kill another': { inflict: ({ others }) => others[0].kill() },
   'close the owner': { inflict: ({ owner }) => owner.close() },
+  'kill its successor while it opens the files': {
+    async inflict({ scene, supervisor, owner }) {
+      owner.kill()
+      await scene.until('there is a successor', () => supervisor.owner !== undefined)
+      let eventsLeft = below(scene.random, 100)
+      await scene.pass(1000, () => !scene.host.isOpening || eventsLeft-- === 0)
+      supervisor.owner?.kill()
+    },
+  },
   'kill its successor too': {
     inflict: async (target) => (await successorInRecovery(target))?.kill(),
   },
@@ -99,16 +109,30 @@ export const FAULTS = {
   'use up the descriptors of the owner': { inflict: (target) => afflictOwner(target, 'EMFILE') },
   'take the rights of the owner': { inflict: (target) => afflictOwner(target, 'EACCES') },
   'damage a segment, and kill the owner': { needs: 'truncate', inflict: truncate },
-  'cut off the bucket, and kill the owner': {
+  'cut off the bucket, and end the owner': {
     needs: 'mirror',
     async inflict(target) {
       const { scene, owner, others } = target
       const reconnect = cutOff(scene)
       await scene.pass(1000 * scene.random())
-      owner.kill()
+      if (scene.random() < 0.3) {
+        owner.close()
+        await scene.until('the owner has closed the log', () => owner.isOver)
+      } else owner.kill()
       await requireProgress(target, others, TIMEOUT_MS)
-      await scene.pass(TIMEOUT_MS * scene.random() ** 2)
       reconnect()
+      // The bucket returns by fits and starts.
+      const { bucket } = scene.host.stores
+      bucket.faults = {
+        ...randomFaults(scene.random),
+        silent: 0,
+        lateMsMax: 2000,
+        delayMsMax: bucket.faults.delayMsMax,
+      }
+      await scene.pass(2000 * scene.random())
+      if (scene.random() < 0.3) target.supervisor.owner?.kill()
+      await scene.pass(1000 * scene.random())
+      bucket.heal()
     },
   },
   'close the owner while the others are slow': {
@@ -174,7 +198,7 @@ async function successorInRecovery({ scene, supervisor, owner }: Target): Promis
   owner.kill()
   await scene.pass(1000, () => supervisor.owner !== undefined)
   await scene.pass(400 * scene.random() ** 3)
-  if (scene.host.isOpening) scene.count('(before the files were open)')
+
   return supervisor.owner
 }
 
@@ -184,7 +208,7 @@ async function requireProgress({ scene }: Target, healthy: Application[], limitM
   for (let steps = 0; steps < 4; ) {
     const startMs = scene.nowMs
     assert(startMs < untilMs, 'the healthy processes cannot append while the fault lasts')
-    for (const application of healthy) application.hurry(0)
+    for (const application of healthy) application.wake(['recent'])
     const haveAppended = () => healthy.every(({ progressMs }) => progressMs.get('recent')! >= startMs)
     steps = (await scene.pass(1000, haveAppended)) ? steps + 1 : 0
   }
@@ -212,38 +236,40 @@ async function afflictOwner(target: Target, ailment: Ailment): Promise<void> {
 }
 
 /** Changes a byte of an acknowledged record in an open segment, so that the next owner truncates the partition there. */
-async function truncate({ scene, owner }: Target): Promise<void> {
+async function truncate({ scene, owner, others }: Target): Promise<void> {
   const { host, ledger, random, excuses } = scene
-  const topic = oneOf(random, ['events', 'events', 'events', 'named'] as const)
-  const partition = topic === 'events' ? below(random, 2) : 0
+  const topic = oneOf(random, ['events', 'events', 'events', 'named', 'jobs'] as const)
+  const partition = topic === 'named' ? 0 : below(random, 2)
   const folder = path.join(DIRECTORY, topic, String(partition))
-  const placeOf = (sent: Sent) => (sent.topic === topic ? (sent.result as Place | undefined) : undefined)
+  const segments = host.disk.list(folder).filter((name) => name.endsWith('.log'))
+  const file = path.join(folder, segments.sort().at(-1)!)
+  const read = (): Buffer => Buffer.from(readWholeFile(host.disk, file))
+  const bytes = read()
+  const acknowledged = ledger
+    .sentTo(topic)
+    .filter(({ outcome, value }) => outcome === 'acknowledged' && bytes.includes(value))
   owner.kill()
-  const segment = host.disk
-    .list(folder)
-    .filter((name) => name.endsWith('.log'))
-    .sort()
-    .at(-1)!
-  const file = path.join(folder, segment)
-  const bytes = Buffer.from(readWholeFile(host.disk, file))
-  const acknowledged = ledger.sent.filter((sent) => placeOf(sent)?.partition === partition && !ledger.mayBeLost(sent))
+  // The write-ahead log would restore one of the last records.
   const victim = acknowledged[below(random, acknowledged.length / 2)]
-  const position = victim === undefined ? -1 : bytes.indexOf(victim.value)
-  if (position === -1) return
-  const offset = placeOf(victim)!.offset
-  scene.say(`  ${topic} is damaged at ${partition}/${offset}`)
-  host.disk.open(file, 'write').write(Buffer.from('X'), 0, 1, position)
+  if (victim === undefined) return
+  // Sometimes a survivor sleeps until new records have passed its old end.
+  if (random() < 0.3) host.freeze(threadsOf([others[0]]), SILENT_MS_MAX * random())
+  // A scheduled record has no known offset.
+  const offset = (victim.result as Place | undefined)?.offset ?? 0
+  const damaged = `X${victim.value.slice(1)}`
+  scene.say(`  ${topic} is damaged at ${victim.value}, in partition ${partition}`)
+  host.disk.open(file, 'write').write(Buffer.from(damaged), 0, 1, bytes.indexOf(victim.value))
   const endDamage = excuses.add(['SEGMENT_CORRUPT'])
   excuses.add(LOSS_ERRORS)
-  await scene.until('the damage is gone', () => readWholeFile(host.disk, file)[position] !== 'X'.charCodeAt(0))
+  await scene.until('the damage is gone', () => !read().includes(damaged))
   const repairedMs = scene.nowMs
+  const isCut = (place: Place | undefined): boolean =>
+    place === undefined || (place.partition === partition && place.offset >= offset)
   ledger.losses.push({
     cause: 'damage',
-    covers: (sent) =>
-      sent.topic === topic &&
-      sent.sentMs < repairedMs &&
-      (placeOf(sent) === undefined || (placeOf(sent)!.partition === partition && placeOf(sent)!.offset >= offset)),
+    covers: (sent) => sent.topic === topic && sent.sentMs < repairedMs && isCut(sent.result as Place | undefined),
   })
+  // A read of the damaged byte takes this long to fail.
   await scene.pass(5)
   endDamage()
 }

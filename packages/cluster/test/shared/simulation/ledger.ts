@@ -8,7 +8,9 @@ export interface Place {
   offset: number
 }
 
-/** `value` is `PID.COUNT`, and unique in its topic. */
+/** Unique in its topic, and no part of another value. */
+export const recordValue = (pid: number, count: number): string => `[${pid}.${count}]`
+
 export interface StoredRecord extends Place {
   value: string
 }

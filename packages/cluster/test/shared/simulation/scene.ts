@@ -7,7 +7,8 @@ import { Ledger } from './ledger.js'
 import { Excuses } from './rules/errors.js'
 import { Repeats } from './rules/repeats.js'
 
-export const LEASE_MS = 20_000
+/** Longer than any fault that does not hand the log to the standby. */
+export const LEASE_MS = 32_000
 export const STORE = {
   url: 's3://bucket',
   endpoint: 'http://127.0.0.1:1',

@@ -1,5 +1,5 @@
 import type { Walrus } from '@walrus-log/actors'
-import type { Sent } from './ledger.js'
+import { recordValue, type Sent } from './ledger.js'
 import { checkLease } from './rules/lease.js'
 import { type Scene, STORE } from './scene.js'
 import type { Thread } from './thread.js'
@@ -41,7 +41,7 @@ export class Standby {
     const topics = await openTopics(walrus, true)
     const appends = (['events', 'jobs'] as const).flatMap((topic) =>
       Array.from({ length: count }, async (_, at): Promise<Sent> => {
-        const value = `${this.#id}.${at}`
+        const value = recordValue(this.#id, at)
         const result = await topics[topic].append(value)
         // No loss covers a record that was sent after all others.
         return {

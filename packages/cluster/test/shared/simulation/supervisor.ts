@@ -54,7 +54,7 @@ export class Supervisor {
       const stalled = this.living.map((one) => `${one.sharer.pid}: ${one.stalledSince(startMs).join(', ')}`)
       assert(scene.nowMs < startMs + SETTLE_MS_MAX, `the processes do not recover (${stalled.join('; ')})`)
       this.startMissing()
-      this.hurry(0)
+      for (const application of this.living) application.wake(application.stalledSince(startMs))
     } while (!(await scene.pass(RESTART_MS, areAllWell)))
     scene.excuses.endAll()
     scene.say('all processes are well')

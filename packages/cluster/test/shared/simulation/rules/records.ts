@@ -18,7 +18,7 @@ export function checkRecords({ records, ends }: Contents, ledger: Ledger): void 
     for (const record of records[topic]) {
       assert(!stored.has(record.value), `${topic} has ${record.value} twice`)
       stored.set(record.value, record)
-      const [pid, count] = record.value.split('.').map(Number)
+      const [pid, count] = record.value.slice(1, -1).split('.').map(Number)
       const order = `${pid} ${record.partition}`
       // Scheduled records have the order of their times, and a transaction that has timed out may commit after a later one.
       if (topic === 'jobs' || unordered.has(record.value)) continue
