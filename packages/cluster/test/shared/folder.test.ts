@@ -4,11 +4,13 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
-import { hasUnreliableLocks, lockDirectory } from '@walrus-log/core'
+import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import { fileIdOf, hasUnreliableLocks, lockDirectory } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage } from '#cluster/net/wire/binary-protocol.js'
 import { OwnerMark } from '#cluster/shared/owner-mark.js'
 import { PROCESSES_MAX, VERSIONS } from '#cluster/shared/protocol.js'
+import { machineOf } from '#cluster/shared/this-machine.js'
 import { until } from '../../../core/test/support/waiting.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { kill, openShared, startSharer } from './sharers.js'
@@ -60,6 +62,18 @@ test('a deleted folder is made again, and running jobs go on, also through the n
   expect(started.sort()).toEqual([0, 1])
 })
 
+test('an idle process declares again that it has the log open, after the folder was deleted', async () => {
+  const directory = temporaryDirectory()
+  fs.mkdirSync(path.join(directory, '.shared'))
+  const machine = machineOf({ directory, directoryId: fileIdOf(directory) } as SharedLogData)
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+  onTestFinished(() => void [machine.close(), vi.useRealTimers()])
+  machine.declare('mirrored')
+  fs.rmSync(path.join(directory, '.shared/mirrored'))
+  vi.runOnlyPendingTimers()
+  expect(machine.isDeclared('mirrored')).toBe(true)
+})
+
 function contested(): string {
   const directory = temporaryDirectory()
   fs.mkdirSync(path.join(directory, '.shared'))
@@ -95,6 +109,17 @@ test("an owner that finds another's mark stops, and claims before it opens the f
   expect(walrus.events[0]).toMatchObject({ error: { message: expect.stringMatching(/another process owns/) } })
   expect(fs.readdirSync(folderOf(directory))).toContain('unreliable-locks')
   expect(await topic.append('after')).toMatchObject({ offset: 1 })
+})
+
+test('an owner whose directory was replaced takes no mark in the new one for a second owner', async () => {
+  const directory = temporaryDirectory()
+  const walrus = await openShared(directory)
+  fs.renameSync(path.join(directory, 'default'), path.join(directory, 'old'))
+  fs.mkdirSync(folderOf(directory), { recursive: true })
+  await new OwnerMark(path.join(directory, 'default')).take()
+  await until(() => walrus.events.length > 0)
+  expect(fs.readdirSync(folderOf(directory))).toEqual(['mark'])
+  expect(walrus.events[0]).toMatchObject({ error: { message: expect.stringMatching(/moved, deleted or replaced/) } })
 })
 
 test.runIf(process.platform === 'linux')('a log on FUSE gets a warning', () => {
