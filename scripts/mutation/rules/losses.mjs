@@ -4,6 +4,7 @@ import { foundIn } from './world-rule.mjs'
 
 const shortened = foundIn('shared/shortened', 'losses: ')
 const timeOfCall = foundIn('shared/time-of-call', 'ends: ')
+const lateEnds = foundIn('shared/late-ends', 'ends: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const LOSS_RULES = [
@@ -46,5 +47,10 @@ export const LOSS_RULES = [
     'log/forward/forwarding-loop',
     '«lane.whenSettled(mark.number)»',
     'undefined',
+  ]),
+  lateEnds('has every record', 'merged marks do not shorten a read', [
+    'log/forward/forwarding-loop',
+    'ends.next, «startMin»)',
+    'startMin ?? 0',
   ]),
 ]

@@ -18,7 +18,7 @@ import os from 'node:os'
 import path from 'node:path'
 // Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
 import { canLoadParts, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
-import type { SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
+import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
   type DirectoryLock,
   fileIdOf,
@@ -53,8 +53,8 @@ const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
 
 /** Beyond `PROCESSES_MAX`, this many connections are accepted to be told about that limit. */
 const REFUSED_CONNECTIONS_MAX = 64
-/** How often a process with consumers checks that its file is still there. */
-const REGISTER_MS = 1000
+/** How often a process checks that the files that it has locked are still there. */
+const RENEW_MS = 1000
 
 export function machineOf(data: SharedLogData): SharedMachine {
   const { directory } = data
@@ -62,7 +62,9 @@ export function machineOf(data: SharedLogData): SharedMachine {
   const id = randomUUID()
   const ownFile = path.join(folder, id + PROCESS_SUFFIX)
   let registered: DirectoryLock | undefined
-  let registering: NodeJS.Timeout | undefined
+  let isRegistered = false
+  let mirroring: Mirroring | undefined
+  let renewing: NodeJS.Timeout | undefined
   let lock: OwnerLock | undefined
   const declared = new SharedFileLock()
   const sameDirectory = (): string => {
@@ -77,9 +79,11 @@ export function machineOf(data: SharedLogData): SharedMachine {
     // An owner may take the file for a leftover, and hold its lock for a moment.
     while (registered === undefined) registered = lockTemporaryFile(ownFile)
   }
-  const maybeRegisterAgain = (): void => {
+  const renew = (): void => {
+    renewing ??= setInterval(renew, RENEW_MS).unref()
     try {
-      if (registering !== undefined && !fs.existsSync(ownFile)) register()
+      declared.hold(mirroring && path.join(sameDirectory(), SHARED_FOLDER, mirroring))
+      if (isRegistered && !fs.existsSync(ownFile)) register()
     } catch {
       // The next check tries again.
     }
@@ -96,7 +100,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
     },
     canOwn: canLoadParts,
     own() {
-      maybeRegisterAgain()
+      renew()
       lock = ownSharedDirectory(sameDirectory())
       return lock
     },
@@ -107,21 +111,25 @@ export function machineOf(data: SharedLogData): SharedMachine {
       return connect(sameDirectory())
     },
     register() {
-      if (registering !== undefined) return
+      if (isRegistered) return
       register()
-      registering = setInterval(maybeRegisterAgain, REGISTER_MS).unref()
+      isRegistered = true
     },
     consumers: () =>
       fs
         .readdirSync(folder)
         .filter((name) => name.endsWith(PROCESS_SUFFIX) && isLockedElseRemove(path.join(folder, name)))
         .map((name) => name.slice(0, -PROCESS_SUFFIX.length)),
-    declare: (mirroring) => declared.hold(mirroring && path.join(folder, mirroring)),
+    declare(given) {
+      mirroring = given
+      renew()
+    },
     isDeclared: (mirroring) => SharedFileLock.isHeld(path.join(folder, mirroring)),
     openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
-      clearInterval(registering)
-      registering = undefined
+      clearInterval(renewing)
+      isRegistered = false
+      mirroring = undefined
       declared.hold(undefined)
       registered?.release()
       registered = undefined
@@ -186,6 +194,8 @@ async function keepListening(
     const hasKnocked = fs.existsSync(knock)
     if (hasKnocked) fs.rm(knock, () => {})
     try {
+      // A directory that has replaced this one has its own owner.
+      sameDirectory()
       mark.check()
     } catch (error) {
       // Closing the files would write to them. An uncaught error ends this thread and the writers that it started.

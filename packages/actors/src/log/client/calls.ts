@@ -95,8 +95,11 @@ export interface OpenedProducer {
  */
 export interface EndMark {
   number: number
-  /** Whether reading starts at the ends. The answer then waits for those of these batches that are in flight, to learn their offsets. */
-  isStart: boolean
+  /**
+   * Set if reading starts at the ends: by partition, the end that the process knew of. The answer then waits for those of these batches
+   * that are in flight, to learn their offsets.
+   */
+  startsMin: number[] | undefined
 }
 
 /** Calls that any thread can make to the host. */

@@ -1,5 +1,6 @@
 import { HEADER_END_MARKS_AT } from '../../runtime/memory/layout.js'
 import { partitionLosses } from '../shared/losses.js'
+import { SharedPartition } from '../shared/shared-partition.js'
 import type { LogClient } from './log-client.js'
 import type { TopicPlace } from './place.js'
 
@@ -20,7 +21,10 @@ export function endsAtCall(
   partition: number | undefined,
   isStart: boolean,
 ): () => Promise<FetchedEnds> {
-  const mark = { number: (Atomics.add(memory.words, HEADER_END_MARKS_AT, 1) + 1) | 0, isStart }
+  const startsMin = isStart
+    ? topic.partitions.map(({ slot }) => new SharedPartition(memory, slot).durableOffset)
+    : undefined
+  const mark = { number: (Atomics.add(memory.words, HEADER_END_MARKS_AT, 1) + 1) | 0, startsMin }
   let asked: Promise<FetchedEnds> | undefined
   const ask = (): Promise<FetchedEnds> => {
     if (asked !== undefined) return asked

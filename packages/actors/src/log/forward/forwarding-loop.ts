@@ -379,10 +379,11 @@ export class ForwardingLoop {
     this.#moveEnds(partition, ends)
     if (!mark) return ends
     const { losses } = partition.shared
-    const lanes = mark.isStart ? [...this.#lanes.values()].filter(({ lane }) => lane.slot === slot) : []
+    const lanes = mark.startsMin ? [...this.#lanes.values()].filter(({ lane }) => lane.slot === slot) : []
     await Promise.all(lanes.map((lane) => lane.whenSettled(mark.number)))
     if (partition.shared.losses !== losses) return this.#refresh(slot, mark)
-    return { ...ends, next: partition.marked.before(mark.number, ends.next) }
+    const startMin = mark.startsMin && (mark.startsMin[partition.place.partition] ?? 0)
+    return { ...ends, next: partition.marked.before(mark.number, ends.next, startMin) }
   }
 
   async #heartbeat(member: DistantMember, client: number): Promise<Attendance | undefined> {

@@ -54,7 +54,10 @@ export class CursorWriter {
   }
 
   /** Appends encoded cursors as one batch. Resolves to the offset of the first, if it is known. */
-  async writeBatch(values: Uint8Array[], producer = this.#producer): Promise<number | undefined> {
+  async writeBatch(
+    values: Uint8Array[],
+    producer: OwnProducer<Uint8Array> = this.#producer,
+  ): Promise<number | undefined> {
     for (const { length } of values) this.#writtenBytes += length
     const receipt = await this.#append(values, producer)
     this.#written(receipt)
