@@ -42,8 +42,8 @@ export class JournalLog {
   offsetNext: number
   readonly #offsetFirst: number
   /** The topic's count of losses, to which the offsets apply. */
-  readonly #losses: number
-  readonly #stopWatching: () => void
+  readonly #losses: number = 0
+  readonly #stopWatching: (() => void) | undefined
 
   private constructor(
     topic: Topic<unknown>,
@@ -53,9 +53,12 @@ export class JournalLog {
     definition: Versioned,
     onLost: (error: Error) => void,
   ) {
-    const { client, place } = topic.parts
-    this.#stopWatching = whenLost(client, place, 0, onLost)
-    this.#losses = partitionLosses(client.memory, place.partitions)[0]
+    // The topic of a `TestLog` has no parts.
+    if (topic.parts !== undefined) {
+      const { client, place } = topic.parts
+      this.#stopWatching = whenLost(client, place, 0, onLost)
+      this.#losses = partitionLosses(client.memory, place.partitions)[0]
+    }
     this.#version = versionHeaders(definition)
     this.name = topic.name
     this.#topic = topic
@@ -135,7 +138,7 @@ export class JournalLog {
 
   /** Waits for appends in flight. Never rejects, because their callers get the errors. */
   async close(): Promise<void> {
-    this.#stopWatching()
+    this.#stopWatching?.()
     await this.#producer.close().catch(ignore)
   }
 
