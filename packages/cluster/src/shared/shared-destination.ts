@@ -71,6 +71,21 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     return attempt
   }
 
+  /** The next owner finds a repeated change already made, and so does not wait until the bucket has it. */
+  function changeTopic<Result>(
+    options: OwnerCallOptions,
+    topic: string,
+    send: (link: OwnerLink, isInDoubt: boolean) => Promise<Result>,
+    awaitsStore: (result: Result) => boolean,
+  ): Promise<Result> {
+    return client.repeat(options, async (link, isInDoubt) => {
+      const result = await send(link, isInDoubt)
+      if (isInDoubt && options.remedy !== undefined && awaitsStore(result))
+        await link.calls.ask(undefined, 'stored', false, topic)
+      return result
+    })
+  }
+
   async function append(partition: DistantPartition, produced: ProducedBatch): Promise<number> {
     const { batch, isFirst, isResent = false, onEnds, onProgress } = produced
     const { link } = client
@@ -112,17 +127,23 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     topics: () => client.ask({ what: 'listing the topics' }, 'topics'),
     openTopic(name, request, create = true) {
       const options = mayChangeTopic(name, request, create) ? repeatable(`opening topic ${name}`) : about(name)
-      return client.ask(options, 'openTopic', name, request, create, durability)
+      const send = ({ calls }: OwnerLink) => calls.ask(undefined, 'openTopic', name, request, create, durability)
+      return changeTopic(options, name, send, ({ config }) => config.durability === 'store')
     },
-    alterTopic: (topic, request, createdMs) =>
-      client.ask(changing(`altering topic ${topic}`), 'alterTopic', { topic, createdMs }, request),
+    alterTopic(topic, request, createdMs) {
+      const send = ({ calls }: OwnerLink) => calls.ask(undefined, 'alterTopic', { topic, createdMs }, request)
+      return changeTopic(changing(`altering topic ${topic}`), topic, send, (config) => config.durability === 'store')
+    },
     async deleteTopic(topic) {
       const createdMs = await client.ask(about(topic), 'createdMs', topic)
-      await client.repeat(changing(`deleting topic ${topic}`), ({ calls }, isInDoubt) =>
+      const send = ({ calls }: OwnerLink, isInDoubt: boolean) =>
         calls.ask(undefined, 'deleteTopic', { topic, createdMs }).catch((error) => {
           if (!isInDoubt || systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
-        }),
-      )
+          return 'gone'
+        })
+      // The durability of a topic that is gone is unknown.
+      const awaitsStore = (result: unknown): boolean => result === 'gone' && client.election.mirroring === 'mirrored'
+      await changeTopic(changing(`deleting topic ${topic}`), topic, send, awaitsStore)
     },
     trim: (partition, before, isOwner = false, beforeSend = undefined) =>
       client.repeat(

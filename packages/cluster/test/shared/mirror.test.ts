@@ -72,6 +72,26 @@ test('local appends continue when the owner is killed during an outage, and the 
   expect(await host.storedValues('precious')).toEqual(numbers(0, 4))
 })
 
+test("a change of a 'store' topic that is repeated at the next owner still waits for the bucket", {
+  tags: 'deep',
+}, async () => {
+  const host = await mirroredHost()
+  const owner = await startSharer(host.directory, { store: { ...host.store, timeoutMs: 3_600_000 } })
+  const walrus = await openShared(host.directory, { store: host.impatient })
+  const open = (name: string) => walrus.topic(name, { codec: 'json', durability: 'store' })
+  const [altered] = [await open('altered'), await open('deleted')]
+  await altered.append(0)
+  host.isDown = true
+  const changes = Promise.allSettled([altered.alter({ segmentEntries: 77 }), walrus.deleteTopic('deleted')])
+  const listed = async () => (await walrus.topics()).map(({ segmentEntries }) => segmentEntries)
+  await until(async () => `${await listed().catch(() => {})}` === '77')
+  await kill(owner)
+  expect(await changes).toMatchObject([
+    { reason: { code: 'UNKNOWN_OUTCOME' } },
+    { reason: { code: 'UNKNOWN_OUTCOME' } },
+  ])
+})
+
 test('a topic with offloaded segments opens at a takeover during an outage', { tags: 'deep' }, async () => {
   const host = await mirroredHost()
   const owner = await startSharer(host.directory, { store: host.store })
