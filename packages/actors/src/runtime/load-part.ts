@@ -18,10 +18,10 @@ function hasOwnFiles(): boolean {
 /** A bundle never has the files. An installation loses them for a while during `npm ci`, and for good when an old release is removed. */
 const hadOwnFiles = hasOwnFiles()
 
-function missingError(cause: unknown): WalrusError {
+export function missingError(cause: unknown): WalrusError {
   return new WalrusError(
     'PACKAGE_MISSING',
-    `files of the package walrus-log are missing, as during \`npm ci\` (${(cause as Error).message}); call again once they are back. If the error stays, restart process ${process.pid}`,
+    `files of the package walrus-log are missing, as during \`npm ci\` (${(cause as Error).message.split('\n')[0]}); call again once they are back. If the error stays, restart process ${process.pid}`,
     { cause },
   )
 }

@@ -7,7 +7,8 @@ process.on('disconnect', () => process.exit(1))
 const { Walrus } = await import(entry)
 /** @param {import('@walrus-log/actors').WalrusEvent} event */
 const onEvent = (event) => event.type === 'task-failed' && process.send?.({ failed: event.error.message })
-const topic = await (await Walrus.open(directory, { shared: true, onEvent })).topic('t', { codec: 'json' })
+const walrus = await Walrus.open(directory, { shared: true, onEvent })
+const topic = await walrus.topic('t', { codec: 'json' })
 
 function leak() {
   try {
@@ -20,6 +21,7 @@ const commands = {
   append: () => topic.append('own'),
   schedule: () => topic.schedule('later', { afterMs: 3_600_000 }),
   consume: () => topic.consumer('script', { follow: false }).each(() => {}),
+  close: () => walrus.close(),
   leak: async () => [leak(), setInterval(leak, 5)],
 }
 process.on('message', (name) =>

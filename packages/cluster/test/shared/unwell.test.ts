@@ -119,6 +119,29 @@ test("while the package's files are missing everywhere, the owner stays, and sch
   expect([...owner.failures, ...other.failures]).toEqual([])
 })
 
+test("a consumer continues while the package's files are missing", async () => {
+  const [directory, installed] = [temporaryDirectory(), install()]
+  const topic = await (await openShared(directory)).topic('t', JSON_VALUES)
+  await topic.append('job')
+  const worker = await startUnwell(directory, { installed })
+  fs.rmSync(installed, { recursive: true })
+  expect(await worker.run('consume')).toBe('ok')
+  expect((await topic.describeGroup('script')).lag).toBe(0)
+  expect(await worker.run('close')).toBe('ok')
+})
+
+test("a process that takes over while the package's files come back works once they all are", async () => {
+  const [directory, installed] = [temporaryDirectory(), install()]
+  const owner = await openShared(directory)
+  const successor = await startUnwell(directory, { installed })
+  const tasks = path.join(installed, 'dist/actors/log/pool/tasks.bundle.js')
+  fs.renameSync(tasks, `${tasks}.away`)
+  await owner.close()
+  expect(await successor.run('schedule')).toMatch(/^PACKAGE_MISSING/)
+  fs.renameSync(`${tasks}.away`, tasks)
+  expect([await successor.run('schedule'), await successor.run('consume')]).toEqual(['ok', 'ok'])
+})
+
 test('an owner whose release was removed makes way for a process of the next one', { tags: 'deep' }, async () => {
   const [directory, installed] = [temporaryDirectory(), install()]
   await startUnwell(directory, { installed })

@@ -10,13 +10,15 @@ import {
   threadNotStarted,
   usableCores,
 } from '@walrus-log/core'
+import { missingError } from '../../runtime/load-part.js'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { closedError } from '../shared/errors.js'
+import { loadFileSystem } from '../shared/file-system.js'
 import type { ReaderPoolSnapshot } from '../shared/stats.js'
 import type { BackupReply, BackupRequest } from './backup-task.js'
 import type { NamespaceCalls } from './store-calls.js'
 import { TaskPool } from './task-pool.js'
-import type { AheadRequest, FillReply, FillRequest } from './tasks.js'
+import { type AheadRequest, type FillReply, type FillRequest, fill } from './tasks.js'
 
 /** A request without the fields that the pool adds. Distributes over unions. */
 type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem' | 'directory'> : never
@@ -113,13 +115,17 @@ export class ReaderPool {
     return reply.report
   }
 
-  /** Runs a task on a pool. Translates Node's bare `ERR_WORKER_OUT_OF_MEMORY`, and throws `CLOSED` if the cold pool was ended. */
+  /** Runs a task on a pool. Translates Node's bare errors, and throws `CLOSED` if the cold pool was ended. */
   async #run<Reply>(task: unknown, options: Parameters<TaskPool['run']>[1], isCold = false): Promise<Reply> {
     try {
       return await (isCold ? this.#coldPool() : this.#pool).run<Reply>(task, options)
     } catch (error) {
       if (isCold && this.#coldEnded !== undefined) throw closedError()
-      throw systemErrorCode(error) === 'ERR_WORKER_OUT_OF_MEMORY' ? threadNotStarted(error) : error
+      const cause = isWalrusError(error) ? error.cause : error
+      if (!systemErrorCode(cause).endsWith('MODULE_NOT_FOUND'))
+        throw systemErrorCode(error) === 'ERR_WORKER_OUT_OF_MEMORY' ? threadNotStarted(error) : error
+      if (options.name !== 'fill' || isCold) throw missingError(cause)
+      return (await fillHere(task as FillRequest, cause)) as Reply
     }
   }
 
@@ -147,6 +153,15 @@ export class ReaderPool {
   async close(): Promise<void> {
     await Promise.all([this.#pool.close(), this.endCold()])
   }
+}
+
+/**
+ * Reads in the calling thread, because no thread can start while the package's files are missing. A failed read would end the consumers,
+ * whose process could not be restarted then.
+ */
+async function fillHere(request: FillRequest, cause: unknown): Promise<FillReply> {
+  await loadFileSystem(request.fileSystem).catch(() => Promise.reject(missingError(cause)))
+  return fill({ ...request, closesFile: true })
 }
 
 function taskPool(threadsMax: number): TaskPool {
