@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { ReaderPool } from '#actors/log/pool/reader-pool.js'
+import { TaskPool } from '#actors/log/pool/task-pool.js'
 import { expectRefusal, temporaryDirectory, workerUrl } from '../log/fixture.js'
 import { replace } from '../support/replace.js'
 
@@ -48,4 +50,29 @@ test('a call whose thread cannot be started is not run later by another thread',
   await first.catch(() => {})
   expect(pool.snapshot()).toMatchObject({ threads: 1, waiting: 0, done: 1 })
   await pool.store.makeDirectory()
+})
+
+test('idle threads end, except for one that the pool was told to keep', async () => {
+  const pools = [0, 1].map(() => new ReaderPool(temporaryDirectory(), undefined))
+  onTestFinished(async () => void (await Promise.all(pools.map((pool) => pool.close()))))
+  pools[1].keepThread()
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  try {
+    await Promise.all(pools.map((pool) => pool.store.topics()))
+    vi.runOnlyPendingTimers()
+  } finally {
+    vi.useRealTimers()
+  }
+  expect(pools.map((pool) => pool.snapshot().threads)).toEqual([0, 1])
+})
+
+test('a running thread takes the tasks if no other can start', async () => {
+  const file = `${temporaryDirectory()}/tasks.mjs`
+  writeFileSync(file, 'export const echo = (value) => value')
+  const pool = new TaskPool(file, 'echo', 2, 'package')
+  onTestFinished(() => pool.close())
+  pool.keepThread()
+  await pool.run(0, { name: 'echo' })
+  rmSync(file)
+  expect(await Promise.all([1, 2, 3].map((value) => pool.run(value, { name: 'echo' })))).toEqual([1, 2, 3])
 })

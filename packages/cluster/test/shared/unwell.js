@@ -21,6 +21,7 @@ const commands = {
   append: () => topic.append('own'),
   schedule: () => topic.schedule('later', { afterMs: 3_600_000 }),
   consume: () => topic.consumer('script', { follow: false }).each(() => {}),
+  list: () => walrus.topics(),
   close: () => walrus.close(),
   leak: async () => [leak(), setInterval(leak, 5)],
 }

@@ -137,9 +137,9 @@ test("a process that takes over while the package's files come back works once t
   const tasks = path.join(installed, 'dist/actors/log/pool/tasks.bundle.js')
   fs.renameSync(tasks, `${tasks}.away`)
   await owner.close()
-  expect(await successor.run('schedule')).toMatch(/^PACKAGE_MISSING/)
+  expect(await successor.run('list')).toMatch(/^PACKAGE_MISSING/)
   fs.renameSync(`${tasks}.away`, tasks)
-  expect([await successor.run('schedule'), await successor.run('consume')]).toEqual(['ok', 'ok'])
+  expect([await successor.run('list'), await successor.run('consume')]).toEqual(['ok', 'ok'])
 })
 
 test('an owner whose release was removed makes way for a process of the next one', { tags: 'deep' }, async () => {

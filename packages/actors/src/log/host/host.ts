@@ -215,6 +215,7 @@ export class Host implements LogHost, GroupHost {
         await pool.close()
         pool = new ReaderPool(directory, options.fileSystem)
       }
+      if (options.owned !== undefined) pool.keepThread()
       const opened = { opening: randomInt(1, 2 ** 32), pid: process.pid, openedMs: Date.now() }
       const watermarks = await pool.store.prepare(opened)
       const places = new WatermarkPlaces(directory, opened.opening, watermarks)

@@ -141,6 +141,11 @@ export class ReaderPool {
     return this.#coldEnded
   }
 
+  /** For the owner of a shared log, which serves all processes, and could not start a thread during `npm ci`. */
+  keepThread(): void {
+    this.#pool.keepThread()
+  }
+
   snapshot(): ReaderPoolSnapshot {
     return this.#pool.snapshot
   }

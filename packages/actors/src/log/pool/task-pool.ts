@@ -70,6 +70,7 @@ export class TaskPool {
   /** The work of the pools that are no longer in `#pools`. */
   readonly #past = { done: 0, busyMs: 0 }
   #isEnded = false
+  #keepsThread = false
   /** The last error of a thread that had no task. */
   #failure: unknown
 
@@ -87,8 +88,21 @@ export class TaskPool {
     const library: typeof Piscina = require(PISCINA)
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
-    const pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
+    let readyIds: number[] = []
+    const pool = new library({
+      ...this.#options,
+      minThreads: 0,
+      idleTimeout: IDLE_MS,
+      taskQueue,
+      // By default a queued task may go to a thread that is still starting, and fails with it although another thread is free.
+      loadBalancer: (_task, threads) =>
+        threads.find(({ id, currentUsage }) => currentUsage === 0 && readyIds.includes(id)) ?? null,
+    })
+    pool.on('workerCreate', ({ id }) => {
+      readyIds = pool.threads.map(({ threadId }) => threadId).filter((one) => one === id || readyIds.includes(one))
+    })
     this.#pool = pool
+    if (this.#keepsThread) this.keepThread()
     this.#pools.add(pool)
     // A busy thread's error goes to its task. An idle thread's error arrives here, and matters only if no thread is left.
     pool.on('error', (error) => {
@@ -98,9 +112,16 @@ export class TaskPool {
     return pool
   }
 
+  /** Never ends the last thread for being idle, and never replaces it. Starts none. */
+  keepThread(): void {
+    this.#keepsThread = true
+    // Passed to piscina's constructor, this would start a thread, and count it as ready even if it fails to start.
+    if (this.#pool !== undefined) this.#pool.options.minThreads = 1
+  }
+
   /** Gives later tasks to new threads. The present ones finish the tasks so far, and end once they are idle. */
   replaceThreads(): void {
-    if (!this.wasUsed || this.#isEnded) return
+    if (!this.wasUsed || this.#isEnded || this.#keepsThread) return
     for (const pool of this.#pools) {
       if (pool.threads.length > 0) continue
       this.#pools.delete(pool)
