@@ -163,6 +163,8 @@ export class ConsumerGroup<Member extends GroupStart> {
     for (const { partition, generation } of holdings) {
       const cursor = this.#cursorOf(partition)
       if (cursor !== undefined && assignment.claim(number, partition, generation)) this.#granted[partition] = cursor
+      // If the cursor log has lost this grant, a late commit would mask those of all lower generations.
+      assignment.skipGeneration(partition, generation)
     }
     this.#advanceLater()
   }
@@ -364,6 +366,8 @@ export class ConsumerGroup<Member extends GroupStart> {
         this.#failure = error
         throw error
       }
+      // The table may have a late commit of a grant that the cursor log has lost, from a member that has made no claim.
+      for (const { partition } of grants) assignment.skipGeneration(partition, this.#generationOf(partition))
       for (const grant of grants) if (assignment.granted(grant)) this.#notify(grant.member)
     }
     this.#failure = undefined

@@ -31,7 +31,7 @@ export class GroupAssignment {
 
   /** `generations` holds the last generation of each partition. */
   constructor(generations: readonly number[]) {
-    this.#partitions = generations.map((generation) => ({ state: 'free', member: -1, generation }))
+    this.#partitions = generations.map((generation) => ({ state: 'free', member: -1, generation, skipped: 0 }))
   }
 
   get memberCount(): number {
@@ -40,7 +40,7 @@ export class GroupAssignment {
 
   /** `generation` is the new partition's last generation. */
   addPartition(generation: number): void {
-    this.#partitions.push({ state: 'free', member: -1, generation })
+    this.#partitions.push({ state: 'free', member: -1, generation, skipped: 0 })
   }
 
   /** Whether no partition is owned or being granted. */
@@ -48,10 +48,13 @@ export class GroupAssignment {
     return this.#partitions.every(({ state }) => state === 'free')
   }
 
-  /** Records that a cursor reset has used this generation, so that the partition's next grant uses a higher one. */
+  /**
+   * Records that this generation is in use, by a cursor reset or by a grant that the cursor log has lost. The partition's next grant uses a
+   * higher one. A grant with a lower one is revoked, because its commits would be ignored.
+   */
   skipGeneration(partition: number, generation: number): void {
     const known = this.#partitions[partition]
-    if (known !== undefined) known.generation = Math.max(known.generation, generation)
+    if (known !== undefined) known.skipped = Math.max(known.skipped, generation)
   }
 
   has(member: number): boolean {
@@ -85,6 +88,7 @@ export class GroupAssignment {
   claim(member: number, partition: number, generation: number): boolean {
     const held = this.#partitions[partition]
     if (held?.state !== 'free' || held.generation !== generation || !this.#members.has(member)) return false
+    if (isSuperseded(held)) return false
     held.state = 'owned'
     held.member = member
     return true
@@ -92,7 +96,7 @@ export class GroupAssignment {
 
   /** Whether any previously owned partition is now free. */
   get hasVacated(): boolean {
-    return this.#partitions.some(({ state, generation }) => state === 'free' && generation > 0)
+    return this.#partitions.some((partition) => partition.state === 'free' && lastGeneration(partition) > 0)
   }
 
   /** Whether a member's assignment is complete, meaning that no partition is still on its way to that member. */
@@ -123,7 +127,7 @@ export class GroupAssignment {
       const { member } = partition
       if (member === -1 || !this.#members.has(member)) return
       const quota = quotas.get(member)!
-      if (quota > 0) quotas.set(member, quota - 1)
+      if (quota > 0 && !(partition.state === 'owned' && isSuperseded(partition))) quotas.set(member, quota - 1)
       else if (partition.state === 'owned') {
         partition.state = 'revoked'
         steps.revocations.push({ member, partition: number })
@@ -139,16 +143,16 @@ export class GroupAssignment {
       if (quota === 0) belowQuota.shift()
       partition.state = 'granting'
       partition.member = member
-      partition.generation++
+      partition.generation = lastGeneration(partition) + 1
       steps.grants.push({ member, partition: number, generation: partition.generation })
     })
     return steps
   }
 
-  /** Call once the grant is persisted. Returns whether the member now owns the partition, since it may have left in the meantime. */
+  /** Call once the grant is persisted. Returns whether the member now owns the partition, since it may have left, or the generation been skipped. */
   granted({ member, partition, generation }: Grant): boolean {
     const held = this.#granting(partition, generation)
-    if (!this.#members.has(member)) {
+    if (!this.#members.has(member) || isSuperseded(held)) {
       free(held)
       return false
     }
@@ -204,7 +208,12 @@ interface Partition {
   member: number
   /** The generation of the last grant. */
   generation: number
+  /** See `skipGeneration`. */
+  skipped: number
 }
+
+const lastGeneration = ({ generation, skipped }: Partition): number => Math.max(generation, skipped)
+const isSuperseded = ({ generation, skipped }: Partition): boolean => skipped > generation
 
 export interface Grant {
   member: number
