@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { Topic, Walrus } from '@walrus-log/actors'
-import { CONFIG_FILE, noteLoss, publishFile, readWholeFile } from '@walrus-log/core'
+import { CONFIG_FILE, noteLoss, publishFile, readWholeFile, WATERMARKS_FILE } from '@walrus-log/core'
 import { expect, onTestFinished, vi } from 'vitest'
 import { DISKS } from '../../../actors/test/simulation/simulated-host.js'
 import { randomOf } from '../../../core/test/support/random.js'
@@ -80,16 +80,21 @@ export async function scene() {
       await host.pass(3000)
       copy = filesIn(DIRECTORY)
     },
-    /** Puts the saved files back. A new process then appends `values`, and does `more`, before the survivor continues. */
-    async restore(values: string[], more?: (walrus: Walrus) => Promise<unknown>) {
+    /**
+     * Puts the saved files back, or `only` one topic's and the watermarks. A new process then appends `values`, and does `more`, before the
+     * survivor continues.
+     */
+    async restore(values: string[], more?: (walrus: Walrus) => Promise<unknown>, only = '') {
       host.freeze([survivor.sharer.main, survivor.sharer.forwarder], PAUSE_MS)
       host.kill(owner.sharer)
-      disk.removeTree(DIRECTORY)
-      for (const [file, bytes] of copy) {
+      const folder = path.join(DIRECTORY, only)
+      const files = copy.filter(([file]) => file.startsWith(folder + path.sep) || file.endsWith(WATERMARKS_FILE))
+      disk.removeTree(folder)
+      for (const [file, bytes] of files) {
         disk.makeDirectory(path.dirname(file))
         publishFile(disk, path.dirname(file), path.basename(file), bytes)
       }
-      for (const [file] of copy) if (file.endsWith(CONFIG_FILE)) noteLoss(disk, path.dirname(file), 'restore')
+      for (const [file] of files) if (file.endsWith(CONFIG_FILE)) noteLoss(disk, path.dirname(file), 'restore')
       const next = await start()
       await next.run(() => appendAll(next.orders, values).then(() => more?.(next.walrus)))
       expect(survivor.sharer.main.isStopped).toBe(true)

@@ -8,7 +8,7 @@ import {
   systemErrorCode,
   TimeLimit,
   type Timer,
-  type WalrusError,
+  WalrusError,
 } from '@walrus-log/core'
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
@@ -36,6 +36,8 @@ const LAST_ANSWER_MS = 200
 const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
 
 const DIVERGED = encodeRefusal('diverged')
+/** Ends an attempt whose check has failed. Nothing was sent, and the next attempt follows after a backoff. */
+const UNCHECKED = new WalrusError('NOT_CONNECTED', 'the owner of the log cannot open the topic; send it again')
 
 interface SentBatch {
   bytes: number
@@ -76,7 +78,7 @@ export interface ForwardedLaneOptions {
   /** The current count of the losses that concern the lane's batches. */
   losses?: () => number
   /** See `LossWatch.beforeChange`. */
-  beforeSend?: BeforeSend
+  beforeSend?: (survivesLoss: boolean) => ReturnType<BeforeSend>
   /** Called when no batch is in flight any more. */
   onIdle: () => void
 }
@@ -149,14 +151,23 @@ export class ForwardedLane {
     }
   }
 
+  /** The count of losses on which the lane's batches depend, or -1 if they survive a loss. */
+  get #assumedLosses(): number {
+    return this.#options.memory.words[laneAt(this.lane.lane) + LANE_LOSSES_AT] - 1
+  }
+
   get #hasDiverged(): boolean {
-    const { memory, losses } = this.#options
-    const assumed = memory.words[laneAt(this.lane.lane) + LANE_LOSSES_AT] - 1
+    const { losses } = this.#options
+    const assumed = this.#assumedLosses
     return assumed >= 0 && losses !== undefined && assumed !== losses()
   }
 
   /** The check may find a loss, so the batch goes through `send` again. */
-  readonly #beforeSend: BeforeSend = () => this.#options.beforeSend?.()?.then(() => Promise.reject(CHECKED))
+  readonly #beforeSend: BeforeSend = () =>
+    this.#options.beforeSend?.(this.#assumedLosses < 0)?.then(
+      () => Promise.reject(CHECKED),
+      () => Promise.reject(UNCHECKED),
+    )
 
   #sendOne(region: Region, at: number): void {
     const { memory, machine, destination, place, onEnds } = this.#options

@@ -271,7 +271,7 @@ export class ForwardingLoop {
       onStored: (mark, offset) => partition.marked.add(mark, offset),
       onEnds: (ends) => this.#moveEnds(partition, ends),
       losses: partition.place.topic === CURSOR_TOPIC ? () => logLosses(memory) : () => partition.shared.losses,
-      beforeSend: () => this.#losses.beforeChange(partition.checked),
+      beforeSend: (survivesLoss) => this.#losses.beforeChange(partition.checked, survivesLoss),
       onIdle: () => this.#onIdle?.(),
     })
     this.#lanes.set(id, forwarded)

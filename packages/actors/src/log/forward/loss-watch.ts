@@ -25,8 +25,10 @@ export interface CheckedTopic extends TopicKey {
   isConsumed: boolean
   /** The last connection whose owner has reported the topic's histories. */
   checkedAt?: object | undefined
-  /** The last connection whose owner could not open the topic. */
+  /** The last connection whose owner could not open the topic. It may succeed at any moment. */
   refusedAt?: object | undefined
+  /** The last connection whose owner does not have the topic. */
+  missingAt?: object | undefined
   checking?: Promise<void> | undefined
 }
 
@@ -39,7 +41,7 @@ const keyText = ({ topic, createdMs }: TopicKey): string => `${topic}/${createdM
  * partitions' divergences, because new records may already have passed the old end. A cluster reports them with each end. A shared log loses
  * records only between two owners, so each new owner is asked for a topic's histories. Owned by the forwarding thread.
  *
- * Invariant: an owner that can open a topic gets no batch, commit or trim of that topic before the topic has been checked with it.
+ * Invariant: an owner that has a topic gets no idempotent batch, commit or trim of that topic before the topic has been checked with it.
  */
 export class LossWatch {
   readonly #memory: SharedMemory
@@ -128,7 +130,7 @@ export class LossWatch {
     while (!this.isChecked(topic)) {
       const connection = this.#destination.connection!()
       const divergences = await this.#divergencesOf(topic, topic.places.length).catch((error) => {
-        if (systemErrorCode(error) !== 'NO_QUORUM') topic.refusedAt = this.#destination.connection!()
+        if (this.#isConnectedBy(connection)) this.#noteFailure(topic, systemErrorCode(error), connection)
         throw error
       })
       if (!this.#isConnectedBy(connection)) continue
@@ -140,6 +142,15 @@ export class LossWatch {
       if (lost.length > 0 && places.length > divergences.length) endReading(this.#memory, places)
       topic.checkedAt = connection
       this.#announce(lost)
+    }
+  }
+
+  #noteFailure(topic: CheckedTopic, code: string, connection: object | undefined): void {
+    if (code === 'UNKNOWN_TOPIC') topic.missingAt = connection
+    else if (code !== 'NO_QUORUM' && topic.refusedAt !== connection) {
+      topic.refusedAt = connection
+      // This refuses the commits in the lanes. Their writers repeat only those whose topics pass a check.
+      Atomics.add(this.#memory.words, HEADER_LOSSES_AT, 1)
     }
   }
 
@@ -171,20 +182,23 @@ export class LossWatch {
   }
 
   /**
-   * Returns undefined if a change of the topic may be sent now. Otherwise resolves when that should be asked again. An owner that cannot
-   * open the topic gets the change, because its refusal says more than the failed check.
+   * Returns undefined if a change of the topic may be sent now. Otherwise resolves when that should be asked again, or rejects if the owner
+   * cannot open the topic. A change that `survivesLoss` is sent even then, because the owner's refusal says more than the failed check.
    */
-  beforeChange(topic: CheckedTopic): Promise<unknown> | undefined {
+  beforeChange(topic: CheckedTopic, survivesLoss = false): Promise<unknown> | undefined {
     if (topic.topic === CURSOR_TOPIC) return this.#beforeCommit()
-    if (this.isChecked(topic) || this.#isConnectedBy(topic.refusedAt)) return undefined
-    return this.check(topic).catch(() => {})
+    if (this.isChecked(topic) || this.#isConnectedBy(topic.missingAt)) return undefined
+    if (survivesLoss && this.#isConnectedBy(topic.refusedAt)) return undefined
+    return this.check(topic).catch((error) => {
+      if (!survivesLoss && this.#isConnectedBy(topic.refusedAt)) throw error
+    })
   }
 
-  /** All groups of a thread share one lane, so a commit waits for every topic that is consumed. */
+  /** All groups of a thread share one lane, so a commit waits until every consumed topic has passed or failed its check. */
   #beforeCommit(): Promise<unknown> | undefined {
     if (this.#destination.connection === undefined || this.#isConnectedBy(this.#commitsAt)) return undefined
     const consumed = [...this.#topics.values()].filter(({ topic, isConsumed }) => isConsumed && topic !== CURSOR_TOPIC)
-    const checks = consumed.flatMap((topic) => this.beforeChange(topic) ?? [])
+    const checks = consumed.flatMap((topic) => this.beforeChange(topic, true) ?? [])
     if (checks.length > 0) return Promise.all(checks)
     this.#commitsAt = this.#destination.connection()
     return undefined

@@ -13,7 +13,7 @@ import { currentPartitions } from '../client/added-partitions.js'
 import type { CursorLogPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { storedGeneration } from '../shared/losses.js'
+import { logLosses, storedGeneration } from '../shared/losses.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
 /**
@@ -71,8 +71,9 @@ export class CursorWriter {
    */
   forTopic(topic: TopicPlace): Pick<CursorWriter, 'write'> {
     const { memory, control, isForwarded } = this.#client
+    const checked = { losses: 0 }
     const writer: Pick<CursorWriter, 'write'> = isForwarded
-      ? { write: (cursors) => this.#writeCurrent(topic, cursors) }
+      ? { write: (cursors) => this.#writeCurrent(topic, cursors, checked) }
       : this
     if (!memory.hasStore) return writer
     const shared = new SharedPartition(memory, topic.partitions[0].slot)
@@ -84,10 +85,25 @@ export class CursorWriter {
     }
   }
 
-  /** Leaves out the cursors of grants from before a loss. Like those of any former member, they have no effect. */
-  async #writeCurrent(topic: TopicPlace, cursors: readonly Omit<CursorEntry, 'version'>[]): Promise<void> {
-    const { memory, control } = this.#client
+  /**
+   * Leaves out the cursors of grants from before a loss. Like those of any former member, they have no effect. `checked` has the log's count
+   * of losses at the topic's last check.
+   */
+  async #writeCurrent(
+    topic: TopicPlace,
+    cursors: readonly Omit<CursorEntry, 'version'>[],
+    checked: { losses: number },
+  ): Promise<void> {
+    const { memory, control, isInCluster } = this.#client
     for (;;) {
+      // A shared log also counts a failed check, after which any topic may have a loss that has not been noticed.
+      while (!isInCluster && checked.losses !== logLosses(memory)) {
+        const losses = logLosses(memory)
+        await control.refresh(topic.config.name, 0).catch((error) => {
+          if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
+        })
+        checked.losses = losses
+      }
       const producer = this.#producer
       const partitions = currentPartitions(memory, topic)
       const current = cursors.flatMap((cursor) => {

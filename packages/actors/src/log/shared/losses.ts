@@ -6,7 +6,7 @@ import { HEADER_LOSSES_AT } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SharedPartition } from './shared-partition.js'
 
-/** Rises after the count of any partition has. */
+/** Rises after the count of any partition has, and when a topic could not be checked for losses. */
 export const logLosses = ({ words }: SharedMemory): number => Atomics.load(words, HEADER_LOSSES_AT)
 
 export const partitionLosses = (memory: SharedMemory, partitions: readonly { slot: number }[]): number[] =>
