@@ -3,6 +3,7 @@
 import { foundIn } from './world-rule.mjs'
 
 const shortened = foundIn('shared/shortened', 'losses: ')
+const unnoticed = foundIn('shared/unnoticed-losses', 'losses: ')
 const timeOfCall = foundIn('shared/time-of-call', 'ends: ')
 const lateEnds = foundIn('shared/late-ends', 'ends: ')
 
@@ -36,6 +37,26 @@ export const LOSS_RULES = [
   shortened('a read past the loss fails', 'a reader does not continue past lost offsets', [
     'log/read/reader',
     'if («end > lostFrom»)',
+    'false',
+  ]),
+  unnoticed('does not mask the commits', 'a grant is above a claimed generation', [
+    'cursor/consumer-group',
+    ' «assignment.skipGeneration(partition, generation)»',
+    'undefined',
+  ]),
+  unnoticed('its late commit moves no cursor', 'a commit is repeated only after a check of its topic', [
+    'log/groups/cursor-writer',
+    '«checked.losses !== logLosses(memory)»',
+    'false',
+  ]),
+  unnoticed("an idempotent producer's batch waits", 'a failed check holds back what depends on lost records', [
+    'log/forward/loss-watch',
+    'if («survivesLoss» && this.#isConnectedBy(topic.refusedAt))',
+    'true',
+  ]),
+  foundIn('applications/entity-rescue', 'losses: ')('an idle shard notices', 'a cluster is asked about idle state', [
+    'log/client/loss-listeners',
+    'if («client.isInCluster»)',
     'false',
   ]),
   timeOfCall('between the call and the first pull', 'they are fetched at the call', [

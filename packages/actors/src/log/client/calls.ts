@@ -143,6 +143,8 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   fetch?: (request: FetchRequest) => Promise<FillReply>
   /** For a remote log: the end offsets of the topic's partitions, or of one, as of the call. Later acknowledgements are not included. */
   ends?: (topic: string, partition?: number, mark?: EndMark) => Promise<number[]>
+  /** For a cluster: asks in the background whether the partition has lost records. That does not keep the process alive. */
+  checkForLoss?: (topic: string, partition: number) => Promise<void>
   /** For a remote log: its nodes and replicas. */
   clusterState?: () => Promise<SentClusterState | undefined>
   /** For a remote log: the module that backs it up. */

@@ -1,7 +1,10 @@
-import { WalrusError } from '@walrus-log/core'
+import { type Timer, WalrusError } from '@walrus-log/core'
 import { logLosses, partitionLosses } from '../shared/losses.js'
 import type { LogClient } from './log-client.js'
 import type { TopicPlace } from './place.js'
+
+/** How often a cluster is asked about a partition from which state was built. No node announces a rescue, and the state may be idle. */
+const CHECK_MS = 5000
 
 const byClient = new WeakMap<LogClient, Set<() => void>>()
 
@@ -35,7 +38,7 @@ export function whenLost(
 ): () => void {
   if (!client.isForwarded) return () => {}
   const count = (): number => partitionLosses(client.memory, [topic.partitions[partition]])[0]
-  const stop = onLosses(client, () => {
+  const stopListening = onLosses(client, () => {
     if (count() === known) return
     stop()
     const { name } = topic.config
@@ -43,5 +46,18 @@ export function whenLost(
     onLost(new WalrusError('LOG_DIVERGED', message, { topic: name, partition }))
   })
   const known = count()
+  let timer: Timer | undefined
+  const checkLater = (): void => {
+    timer = client.machine.after(CHECK_MS, () => {
+      if (client.isClosed) return
+      client.control.checkForLoss!(topic.config.name, partition).catch(() => {})
+      checkLater()
+    })
+  }
+  const stop = (): void => {
+    stopListening()
+    timer?.cancel()
+  }
+  if (client.isInCluster) checkLater()
   return stop
 }

@@ -96,6 +96,8 @@ export class ForwardingHost implements LogHost {
   /** How many forwarding threads have been started. */
   #starts = 0
   readonly #topics = new Map<string, TopicPlace>()
+  /** The partitions with a `checkForLoss` in flight. */
+  readonly #checkingSlots = new Set<number>()
   readonly #changes = new TopicChangeQueue()
   /** Topics grow one at a time. */
   readonly #inOrder = inOrder()
@@ -338,6 +340,14 @@ export class ForwardingHost implements LogHost {
 
   recheck(topic: string): Promise<void> {
     return this.refresh(topic)
+  }
+
+  async checkForLoss(topic: string, partition: number): Promise<void> {
+    const slot = this.#topics.get(topic)?.partitions[partition]?.slot
+    if (slot === undefined || this.#checkingSlots.has(slot)) return
+    this.#checkingSlots.add(slot)
+    const done = (): void => void this.#checkingSlots.delete(slot)
+    this.calls(false).refresh([slot]).then(done, done)
   }
 
   fetch(request: FetchRequest): Promise<FillReply> {
