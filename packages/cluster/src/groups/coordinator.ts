@@ -94,7 +94,7 @@ export class GroupCoordinator {
   readonly #clock: RunningClock
   readonly #groups = new Map<string, Group>()
   readonly #members = new Map<number, Member>()
-  /** The claims that have arrived, and are not in their groups yet. */
+  /** The claims that have arrived, and have not been passed to their groups yet. */
   readonly #claims = new Set<Promise<void>>()
   readonly #gauge: PoolGauge | undefined
   readonly #questions: MemberQuestions
@@ -200,18 +200,27 @@ export class GroupCoordinator {
     }
     this.#members.set(state.id, member)
     this.#gauge?.check()
-    const entered = this.#unlessKafka(state, () => this.#enter(state, partitions, member)).then(
-      () => member.wake(),
-      (error) => {
-        member.failure = error
-        member.wake()
-      },
-    )
-    if (state.shares !== null) {
-      this.#claims.add(entered)
-      void entered.then(() => this.#claims.delete(entered))
-    }
+    const onClaiming = state.shares === null ? () => {} : this.#expectClaim()
+    void this.#unlessKafka(state, () => this.#enter(state, partitions, member, onClaiming))
+      .then(
+        () => member.wake(),
+        (error) => {
+          member.failure = error
+          member.wake()
+        },
+      )
+      .finally(onClaiming)
     return member
+  }
+
+  /** Grants wait until the returned function is called. They must not wait until the claim is done, which may be queued behind one of them. */
+  #expectClaim(): () => void {
+    let resolve!: () => void
+    const claim = new Promise<void>((given) => {
+      resolve = given
+    })
+    this.#claims.add(claim)
+    return () => resolve(void this.#claims.delete(claim))
   }
 
   #unlessKafka<Result>(key: Omit<CursorKey, 'partition'>, action: () => Promise<Result>): Promise<Result> {
@@ -227,7 +236,7 @@ export class GroupCoordinator {
     return mayReturn ? 'unknown' : []
   }
 
-  async #enter(state: DistantMember, partitions: number, member: Member): Promise<void> {
+  async #enter(state: DistantMember, partitions: number, member: Member, onClaiming: () => void): Promise<void> {
     const { id, from, ends, shares } = state
     // A group that lost its cursors looks like a new group, and would skip records if it started at the end.
     const mustReplay = from === 'end' && this.#options.mayHaveLostCursors?.(state.createdMs)
@@ -239,6 +248,7 @@ export class GroupCoordinator {
     if (this.#members.get(id) !== member) return
     const group = this.#groups.get(groupKeyText(state)) ?? this.#makeGroup(state, partitions, this.#options)
     group.group.grow(partitions)
+    onClaiming()
     if (shares === null) await group.group.join(id, start)
     else await group.group.claim(id, start, shares)
     if (this.#members.get(id) === member) member.group = group

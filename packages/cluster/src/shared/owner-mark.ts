@@ -47,6 +47,9 @@ export class OwnerMark {
       await sleep(CLAIM_MS)
       if (this.#read() !== CLAIM + this.#id) throw this.#twoOwners('so this process stays out')
     }
+    if (this.#maybeWrite(OWNER)) return
+    // It may belong to another user.
+    await fs.promises.rm(this.#file).catch(() => {})
     if (!this.#maybeWrite(OWNER)) this.#leftover = this.#read()
   }
 
