@@ -55,8 +55,8 @@ export const GROUP_ADMIN_RULES = [
   ]),
   inAssignment('one owner at a time', 'a grant is newer than a reset made during a pause', [
     'cursor/rebalance',
-    '«Math.max(known.generation, generation)»',
-    'known.generation',
+    '«Math.max(known.skipped, generation)»',
+    'known.skipped',
   ]),
   inGroup('only once all partitions', 'a reset during a pause waits for the members', [
     'cursor/consumer-group',

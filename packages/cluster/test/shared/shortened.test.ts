@@ -3,6 +3,7 @@
 import { defineJournaledActor, type Walrus } from '@walrus-log/actors'
 import { Host } from '@walrus-log/actors/internal/log/host/host.js'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { OwnerGroups } from '#cluster/shared/owner-groups.js'
 import { appendAll, collect, named, open, scene } from './two-processes.js'
 
 describe.each([
@@ -79,6 +80,22 @@ describe.each([
     expect(orders.offsets()).toEqual([{ partition: 0, first: 0, next: 1 + fresh.length }])
     expect(await run(() => orders.append('own'))).toMatchObject({ offset: 1 + fresh.length })
   })
+})
+
+test('before a member has claimed its partition, its late commit moves no cursor', async () => {
+  const { orders, run, begin, done, save, restore } = await scene()
+  const consumer = await run(() => orders.consumer('billing', { checkpoint: 'manual' }))
+  await run(() => consumer.peek())
+  await save()
+  await run(() => appendAll(orders, named('lost', 4)))
+  expect(await run(() => consumer.read())).toHaveLength(4)
+  const committing = begin(() => consumer.commit()).catch(() => {})
+  const attend = vi.spyOn(OwnerGroups.prototype, 'attend').mockReturnValue(new Promise(() => {}))
+  onTestFinished(() => attend.mockRestore())
+  await restore(named('new', 8))
+  await done(committing)
+  expect((await run(() => orders.describeGroup('billing'))).partitions).toMatchObject([{ cursor: 0 }])
+  expect(attend).toHaveBeenCalled()
 })
 
 test('an idempotent producer fails, instead of having its records taken for those of its successor', async () => {
