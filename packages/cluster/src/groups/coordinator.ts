@@ -220,7 +220,10 @@ export class GroupCoordinator {
       resolve = given
     })
     this.#claims.add(claim)
-    return () => resolve(void this.#claims.delete(claim))
+    return () => {
+      this.#claims.delete(claim)
+      resolve()
+    }
   }
 
   #unlessKafka<Result>(key: Omit<CursorKey, 'partition'>, action: () => Promise<Result>): Promise<Result> {
