@@ -10,7 +10,7 @@ import {
   invalidOption,
   WalrusError,
 } from '@walrus-log/core'
-import { LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
+import { LANE_LOSSES_AT, laneAt, PARTITION_DURABILITY_AT, partitionAt } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { decodeRefusal, isFenced, isTimeout, mayBeStored } from '../lanes/outcome.js'
@@ -62,6 +62,9 @@ export class ProducerLanes {
   /** The topic's first partition, and its `alteredDurability` at the last append. */
   readonly #first: SharedPartition
   #altered: Durability | undefined
+  /** That value's word in shared memory, which each append compares without a call. */
+  readonly #alteredAt: number
+  #alteredWord = 0
   /** For a producer of commits: the log's count of losses when it was created. See `CursorWriter`. */
   readonly #logLosses: number | undefined
 
@@ -81,6 +84,7 @@ export class ProducerLanes {
     this.timeouts = owner.shortLived?.timeouts ?? new Timeouts()
     this.#fixed = partition
     this.#first = new SharedPartition(client.memory, topic.partitions[0].slot)
+    this.#alteredAt = partitionAt(topic.partitions[0].slot) + PARTITION_DURABILITY_AT
     this.#logLosses = topic.config.name === CURSOR_TOPIC ? logLosses(client.memory) : undefined
     this.#topic = topic
     this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
@@ -212,10 +216,11 @@ export class ProducerLanes {
 
   /** Call before an append, so that its acknowledgement reports a durability that another thread or process has made stricter. */
   noticeDurability(): void {
-    const altered = this.#first.alteredDurability
-    if (altered === this.#altered || altered === undefined) return
-    this.#altered = altered
-    this.#setLevel(Math.max(this.#level, durabilityLevel(altered)))
+    const word = this.#client.memory.words[this.#alteredAt]
+    if (word === this.#alteredWord) return
+    this.#alteredWord = word
+    this.#altered = this.#first.alteredDurability
+    if (this.#altered !== undefined) this.#setLevel(Math.max(this.#level, durabilityLevel(this.#altered)))
   }
 
   #setLevel(level: number): void {
