@@ -77,6 +77,7 @@ export const text = '\u2019'\n`,
     write(`packages/actors/dist/log/${entry}.js`, "export { part } from '../../part.js'\n")
   }
   write('packages/actors/dist/log/record-parts.js', "export { part } from '../part.js'\n")
+  write('packages/actors/dist/runtime/async-context.js', "export { part } from '../part.js'\n")
   write('packages/actors/dist/log/host/event-warnings.js', "export { part } from '../../part.js'\n")
   write('packages/kafka/dist/server.js', "export const own = 'of the listener'\n")
   write(

@@ -150,7 +150,7 @@ test('nodes that join an adopted log replicate its records and producer names, a
   const seeds = [{ host: addressOf(others[0].host), port: CLIENT_PORT }]
   const cluster = new ClusterDestination(world.program().machine, seeds, 30_000)
   const { config, ends } = await world.settled('the topic is open', cluster.openTopic('orders', {}))
-  expect([config.durability, ends]).toEqual(['os', [{ first: FIRST, next: NEXT }]])
+  expect([config.durability, ends]).toEqual(['os', [{ first: FIRST, next: NEXT, divergences: [] }]])
   const place = { topic: 'orders', createdMs: config.createdMs, partition: 0 }
   const till = await world.settled('the producer is open', cluster.openProducer('till', [place]))
   expect(till).toMatchObject({ epoch: 3, lastSequences: [11] })

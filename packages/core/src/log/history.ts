@@ -24,7 +24,10 @@ export interface Epoch {
 export type History = readonly Epoch[]
 
 /** An epoch that follows a loss. */
-export type Divergence = Epoch & { readonly leaderEpoch: number }
+export type Divergence = Epoch & {
+  /** The first lease epoch after the loss. */
+  readonly leaderEpoch: number
+}
 
 /** The maximum number of epochs that do not follow a known loss. Above this limit, the oldest is merged into its predecessor. */
 const ORDINARY_EPOCHS_MAX = 16
