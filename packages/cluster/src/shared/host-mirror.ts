@@ -48,7 +48,7 @@ export class HostMirror {
     election.isFenced ||= isFenced
     if (election.mirroring !== 'mirrored') election.mirroring = storeUrl === undefined ? 'unmirrored' : 'mirrored'
     this.#wasMirrored[0] = Number(election.mirroring === 'mirrored')
-    // A fenced host has lost the log, so a process that opens it anew may restore it.
+    // A fenced host has lost the log, so a process that opens it again may restore it.
     this.#machine.declare(election.isFenced || this.#hasLeft ? undefined : election.mirroring)
     if (term === this.#term) return
     this.#term = term

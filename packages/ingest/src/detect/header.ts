@@ -43,7 +43,7 @@ export function findHeader(rows: readonly Row[], { bytes }: InputHead, { name }:
 
 /**
  * Throws if `[from, to)` begins with comments, unless the first one names the columns. Returns false if there are only comments so far.
- * It finds the separator anew, because the comments may outnumber the rows that detection examines.
+ * It finds the separator again, because the comments may outnumber the rows that detection examines.
  */
 export function checkComments(head: InputHead, from: number, to: number, hints: Hints): boolean {
   const { bytes } = head
