@@ -12,6 +12,8 @@ import {
   type MemberAnswer,
   type OffsetBounds,
   RunningClock,
+  systemErrorCode,
+  withCode,
 } from '@walrus-log/core'
 import { GroupCoordinator } from '../groups/coordinator.js'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
@@ -19,6 +21,8 @@ import type { SharedMachine } from './shared-machine.js'
 
 /** How often a new owner checks whether a process that has not connected is still alive. */
 const POLL_MS = 10
+/** The pause before a member claims its partitions again, if a full disk has kept its topic or the cursors from opening. */
+const DISK_FULL_MS = 250
 
 /**
  * Runs the cluster's group coordinator on a shared log's cursors. A cluster's new coordinator waits a fixed time for the members of its
@@ -87,11 +91,14 @@ export class OwnerGroups {
   /** Does nothing unless the member `isWanted` by the time that the coordinator is ready. */
   async attend(member: DistantMember, isWanted: () => boolean): Promise<Attendance | null> {
     const log = await this.#opened
-    const [{ partitions }, coordinator] = await Promise.all([
-      log.configOf(member.topic, member.createdMs),
-      this.#start(),
-    ])
-    return isWanted() ? coordinator.attend(member, partitions) : null
+    const ready = await Promise.all([log.configOf(member.topic, member.createdMs), this.#start()]).catch((error) => {
+      // A full disk would not have ended this membership under the previous owner, so let the member call again.
+      if (member.shares === null || systemErrorCode(withCode(error)) !== 'DISK_FULL') throw error
+      return new Promise<undefined>((resolve) => this.#machine.after(DISK_FULL_MS, () => resolve(undefined)))
+    })
+    if (ready === undefined || !isWanted()) return null
+    const [{ partitions }, coordinator] = ready
+    return coordinator.attend(member, partitions)
   }
 
   leave(id: number): void {
