@@ -8,10 +8,11 @@ import { currentIndex, listUnmerged } from '../segment/replace-segment.js'
 import { scanSegment } from '../segment/scan.js'
 import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
-import { segmentBases, segmentFileName } from '../segment/segment-name.js'
+import { basesWithSuffix, INDEX_SUFFIX, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { retryIfRemoved } from '../storage/publish-file.js'
 import { syncFoundDirectory, syncFoundFile } from '../storage/sync-found.js'
+import { isLossAt } from './recovery/lost-pages.js'
 import { corrupt, endsEarly, witnessAfter } from './recovery/recovered-segment.js'
 import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
@@ -40,6 +41,8 @@ export interface ReadableOptions {
    * They are then left out.
    */
   isTailProvisional?: boolean
+  /** Set if the topic acknowledges without syncing. Its records then end at a page that a power failure has lost, as in recovery. */
+  mayBeUnsynced?: boolean
   /** Continue past damage, for readers that tolerate gaps. */
   skip: boolean
   /** Pass the same instance for all partitions of a topic. */
@@ -108,7 +111,7 @@ class Tail {
       const base = bases[ordinal]
       // Stop at a segment that does not begin where the previous one ends.
       if (ordinal > 0 && base !== this.#intact.offset && !this.#options.skip) {
-        this.#requireTorn(ordinal - 1)
+        this.#requireTorn(ordinal - 1, undefined)
         break
       }
       if (!this.#read(base, ordinal)) break
@@ -161,7 +164,7 @@ class Tail {
     try {
       const identity = identifySegment(fs, directory, base, file, { name, skip })
       if (identity === undefined) {
-        this.#requireTorn(ordinal)
+        this.#requireTorn(ordinal, 0)
         return false
       }
       this.#acknowledged = Math.max(this.#acknowledged, readSegmentHeader(file, name)?.acknowledgedOffset ?? 0)
@@ -184,15 +187,18 @@ class Tail {
         onGap: ({ positionTo, offsetTo }) => this.#advance(base, positionTo, offsetTo),
       })
       if (scan.damage === undefined) return true
-      this.#requireTorn(ordinal, scan.later)
+      this.#requireTorn(ordinal, scan.position, scan.later)
       return false
     } finally {
       file.close()
     }
   }
 
-  /** Throws, as recovery would, unless the missing records were never acknowledged. Corruption must not be mistaken for the end of the log. */
-  #requireTorn(ordinal: number, ...later: Witness[]): void {
+  /**
+   * Throws, as recovery would, unless the missing records were never promised to last. Corruption must not be mistaken for the end of the log.
+   * `damagedAt` is undefined if the segment is intact, but ends before the next one begins.
+   */
+  #requireTorn(ordinal: number, damagedAt: number | undefined, ...later: Witness[]): void {
     const { fs, directory, partition, skip } = this.#options
     if (skip) return
     const witness = witnessAfter({
@@ -202,6 +208,7 @@ class Tail {
     })
     const { offset, baseOffset, position } = this.#intact
     if (decideRecovery('strict', classifyDamage(offset, witness, ...later)) === 'cut') return
+    if (this.#options.mayBeUnsynced && this.#isLostPage(ordinal, damagedAt)) return
     const name = path.join(directory, segmentFileName(baseOffset))
     throw corrupt(
       name,
@@ -209,6 +216,21 @@ class Tail {
       offset,
       `is damaged at byte ${position} (offset ${offset}), which had been acknowledged`,
     )
+  }
+
+  #isLostPage(ordinal: number, position: number | undefined): boolean {
+    const { fs, directory, partition, watermark } = this.#options
+    const options = { fs, directory, partition, acknowledged: watermark?.isSynced ? watermark.offset : 0 }
+    const sealed = new Set(basesWithSuffix(fs.list(directory), INDEX_SUFFIX))
+    const base = this.#bases[ordinal]
+    const name = path.join(directory, segmentFileName(base))
+    const file = openSegmentFile(fs, name, 'read')
+    try {
+      const segment = { options, result: { bases: [...this.#bases] }, ordinal, base, name, file }
+      return isLossAt(segment, { offset: this.#intact.offset, position }, sealed)
+    } finally {
+      file.close()
+    }
   }
 
   /** Advances the end of the intact batches. */

@@ -1,6 +1,7 @@
 import path from 'node:path'
 import { expect, test } from 'vitest'
 import { Region } from '#core/format/region.js'
+import { findReadable } from '#core/log/readable-end.js'
 import { writeState } from '#core/log/state-file.js'
 import { WalSegmentReader } from '#core/log/wal/wal-reader.js'
 import { segmentFileName } from '#core/segment/segment-name.js'
@@ -23,6 +24,28 @@ function unsyncedLog(segmentEntries = 1000) {
   return { fs, log }
 }
 
+/** Where a read-only process finds the end, if the offsets below `synced` are known to be synced. */
+function readableEnd(fs: SimulatedDisk, synced = 0): number {
+  const watermark = {
+    offset: synced,
+    baseOffset: 0,
+    position: 0,
+    offsetFirst: 0,
+    leaseEpoch: 0,
+    opening: 1,
+    isSynced: true,
+  }
+  return findReadable({
+    fs,
+    directory: DIRECTORY,
+    partition: 0,
+    watermark,
+    isLive: false,
+    skip: false,
+    mayBeUnsynced: true,
+  }).offset
+}
+
 function overwrite(fs: SimulatedDisk, directory: string, position: number, bytes: Uint8Array): void {
   fs.open(path.join(directory, segmentFileName(0)), 'write').write(bytes, 0, bytes.length, position)
 }
@@ -40,7 +63,9 @@ test.each([1000, 5])(
       } catch {
         refusedOtherwise++
       }
+      const readable = readableEnd(fs.clone())
       const log = openPartition(DIRECTORY, { fs, mayBeUnsynced: true })
+      expect(readable, `seed ${seed}`).toBe(log.offsetNext)
       expect(readValues(DIRECTORY, log, fs), `seed ${seed}`).toEqual(VALUES.slice(0, log.offsetNext))
     }
     expect(refusedOtherwise).toBeGreaterThan(0)
@@ -70,6 +95,7 @@ test.each([
   const { fs, log } = unsyncedLog()
   if (isClosed) log.close()
   overwrite(fs, DIRECTORY, 1024, bytes)
+  expect(() => readableEnd(fs, acknowledged)).toThrow('SEGMENT_CORRUPT')
   expect(() => openPartition(DIRECTORY, { fs, mayBeUnsynced: true, acknowledged })).toThrow('SEGMENT_CORRUPT')
 })
 

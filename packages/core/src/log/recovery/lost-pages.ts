@@ -7,7 +7,7 @@ import { BATCH_HEADER_BYTES } from '../../format/layout.js'
 import { contentEnd, scanSegment } from '../../segment/scan.js'
 import { segmentFileName } from '../../segment/segment-name.js'
 import type { OpenFile } from '../../storage/file-system.js'
-import { type RecoveringSegment, readCheckedHeader } from './recovered-segment.js'
+import { type RecoveringSegment, readCheckedHeader, type SegmentInPartition } from './recovered-segment.js'
 
 /** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
@@ -23,14 +23,25 @@ export function isLostPage(
   sealed: ReadonlySet<number>,
   hasDropped: boolean,
 ): boolean {
-  const { options, result, ordinal, name, file } = segment
-  if (!options.mayBeUnsynced || segment.mode !== 'strict') return false
+  if (!segment.options.mayBeUnsynced || segment.mode !== 'strict') return false
   if (!isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') return false
   const { offset = -1, position = 0 } = error
+  return isLossAt(segment, { offset, position: error.file === segment.name ? position : undefined }, sealed, hasDropped)
+}
+
+type DamagedSegment = SegmentInPartition & Pick<RecoveringSegment, 'base' | 'name' | 'file'>
+
+/** Like `isLostPage`, for the damage at a position. Without one, the segment is intact, but ends before the next one begins. */
+export function isLossAt(
+  segment: DamagedSegment,
+  { offset, position }: { offset: number; position: number | undefined },
+  sealed: ReadonlySet<number>,
+  hasDropped = false,
+): boolean {
+  const { options, result, ordinal, file } = segment
   if (offset < (options.acknowledged ?? 0)) return false
   if (result.bases.slice(ordinal).some((base) => sealed.has(base)) || (!hasDropped && wasClosed(segment))) return false
-  // The segment is intact, but ends before the next one begins.
-  if (error.file !== name) return true
+  if (position === undefined) return true
   const segmentId = readCheckedHeader(segment)?.segmentId
   if (segmentId === undefined) return hasZerosToSectorEnd(file, 0, 1)
   const { later } = scanSegment({ file, segmentId, position, offset })
@@ -42,7 +53,7 @@ export function isLostPage(
 }
 
 /** Whether the last segment has no preallocated zeros, as after a clean close or in a backup. */
-function wasClosed({ options: { fs, directory }, result: { bases } }: RecoveringSegment): boolean {
+function wasClosed({ options: { fs, directory }, result: { bases } }: SegmentInPartition): boolean {
   const file = fs.open(path.join(directory, segmentFileName(bases[bases.length - 1])), 'read')
   try {
     const end = contentEnd(file)

@@ -14,6 +14,7 @@ import { nodeFolderOf } from '../node-folder.js'
 import { findReadable, type ReadablePlace } from '../readable-end.js'
 import { WalCheck } from '../wal/wal-check.js'
 import { loadWatermarks } from '../watermarks/watermarks.js'
+import { isSynced } from './topic-owner.js'
 import { type TopicConfig, TopicStore } from './topic-store.js'
 
 /** The `pid` of watermarks copied from an object store's commit. They are authoritative even without a running writer. */
@@ -48,10 +49,11 @@ export function viewTopic(
 ): TopicView {
   const config = new TopicStore(fs, directory).get(name)
   const walCheck = new WalCheck(fs)
+  const shared = { fs, skip, walCheck, mayBeUnsynced: !isSynced(config.durability) }
   const view = ({ of }: PublishedWatermarks, partition: number, isTailProvisional: boolean): PartitionView => {
     const { watermark, isLive } = of(config, partition)
     const place = { partition, directory: path.join(directory, name, String(partition)), watermark }
-    return { ...place, readable: findReadable({ ...place, fs, isLive, isTailProvisional, skip, walCheck }) }
+    return { ...place, readable: findReadable({ ...shared, ...place, isLive, isTailProvisional }) }
   }
   const load = (): PublishedWatermarks => publishedWatermarks(lockHolder(directory), loadWatermarks(fs, directory))
   const before = load()
