@@ -205,10 +205,12 @@ export class ClusterDestination implements Destination {
   }
 
   async openTopic(name: string, request: TopicRequest, create = true): Promise<OpenedTopic> {
-    const options = { what: `opening topic ${name}`, isChange: mayChangeTopic(name, request, create) }
-    const config = await this.#callAny(options, (node) =>
-      create ? node.openTopic(name, request) : openExistingTopic(node, name, request),
-    )
+    const options = { what: `opening topic ${name}`, isChange: false }
+    const config = await this.#callAny(options, (node) => {
+      // Until a node has been reached, a timeout means that nothing was done.
+      options.isChange = mayChangeTopic(name, request, create)
+      return create ? node.openTopic(name, request) : openExistingTopic(node, name, request)
+    })
     const { partitions, createdMs } = config
     const ends = Array.from({ length: partitions }, (_, partition) => this.ends({ topic: name, createdMs, partition }))
     return { config, ends: await Promise.all(ends) }
@@ -274,9 +276,14 @@ export class ClusterDestination implements Destination {
   /** Each partition raises the producer's epoch. The highest of these epochs is then applied to all partitions. */
   async openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)
-    const options = { what: `opening the producerId ${JSON.stringify(name)}`, isChange: true }
-    const open = (partition: DistantPartition, epochMin: number) =>
-      this.#callLeader(partition, (leader, key) => leader.openProducer(key, id, epochMin), options)
+    const options = { what: `opening the producerId ${JSON.stringify(name)}`, isChange: false }
+    const open = (partition: DistantPartition, epochMin: number) => {
+      const send: Call<Awaited<ReturnType<NodeCalls['openProducer']>>> = (leader, key) => {
+        options.isChange = true
+        return leader.openProducer(key, id, epochMin)
+      }
+      return this.#callLeader(partition, send, options)
+    }
     let opened = await Promise.all(partitions.map((partition) => open(partition, 1)))
     for (;;) {
       const epoch = maxOf(opened.map((one) => one.epoch))

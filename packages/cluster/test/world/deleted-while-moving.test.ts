@@ -21,6 +21,6 @@ test('a topic that is deleted while its replica moves to another thread can be r
     await world.pass(deletions)
     if (deletions > 0) void world.moveReplica(node, `trips~${deletions}/0`, 1)
     await world.settled('it is deleted', deleted)
-    expect((await open()).ends).toEqual([{ first: 0, next: 0 }])
+    expect((await open()).ends).toEqual([{ first: 0, next: 0, divergences: [] }])
   }
 })

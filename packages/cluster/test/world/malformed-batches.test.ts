@@ -78,7 +78,9 @@ test('GET reports the offset of a stored malformed batch, and verify reports the
   await ask(node, 'PUT trips after')
   await requireWell()
   expect(await ask(node, 'GET trips')).toEqual(['OK before'])
-  const refusal = new RegExp(`^ERR .*malformed batch at offsets ${offset} to ${offset}.*trim --before ${offset + 1}`)
+  const refusal = new RegExp(
+    `^ERR .*malformed batch at offsets ${offset} to ${offset}.*trim trips --partition 0 --before ${offset + 1}`,
+  )
   expect(await ask(node, 'GET trips')).toEqual([expect.stringMatching(refusal)])
   expect(await ask(node, `FETCH trips 1 ${offset}`)).toEqual([expect.stringMatching(refusal)])
   const findings = () =>
