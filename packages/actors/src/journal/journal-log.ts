@@ -1,9 +1,7 @@
 import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../log/append/own-producer.js'
-import { whenLost } from '../log/client/loss-listeners.js'
 import { openOwnedTopic } from '../log/owned-topic.js'
 import type { LogRecord } from '../log/read/batch.js'
-import { partitionLosses } from '../log/shared/losses.js'
 import type { TopicOptions } from '../log/shared/options.js'
 import type { Topic } from '../log/topic.js'
 import { CODECS } from '../log/values/codec.js'
@@ -41,9 +39,7 @@ export class JournalLog {
   /** Offset of the next record. */
   offsetNext: number
   readonly #offsetFirst: number
-  /** The topic's count of losses, to which the offsets apply. */
-  readonly #losses: number = 0
-  readonly #stopWatching: (() => void) | undefined
+  readonly #watch: ReturnType<Topic['watchLosses']>
 
   private constructor(
     topic: Topic<unknown>,
@@ -53,12 +49,7 @@ export class JournalLog {
     definition: Versioned,
     onLost: (error: Error) => void,
   ) {
-    // The topic of a `TestLog` has no parts.
-    if (topic.parts !== undefined) {
-      const { client, place } = topic.parts
-      this.#stopWatching = whenLost(client, place, 0, onLost)
-      this.#losses = partitionLosses(client.memory, place.partitions)[0]
-    }
+    this.#watch = topic.watchLosses(0, onLost)
     this.#version = versionHeaders(definition)
     this.name = topic.name
     this.#topic = topic
@@ -133,12 +124,12 @@ export class JournalLog {
   }
 
   async trim(before: number): Promise<void> {
-    if (before > this.#offsetFirst) await this.#topic.trimAsOwner(0, before, this.#losses)
+    if (before > this.#offsetFirst) await this.#topic.trimAsOwner(0, before, this.#watch.losses)
   }
 
   /** Waits for appends in flight. Never rejects, because their callers get the errors. */
   async close(): Promise<void> {
-    this.#stopWatching?.()
+    this.#watch.stop()
     await this.#producer.close().catch(ignore)
   }
 

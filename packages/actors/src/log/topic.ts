@@ -14,6 +14,7 @@ import { TopicProducers } from './append/topic-producers.js'
 import { currentPartitions } from './client/added-partitions.js'
 import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
+import { whenLost } from './client/loss-listeners.js'
 import { unlessAbortedInOutage } from './client/outages.js'
 import type { TopicPlace } from './client/place.js'
 import { deleteGroup, describeGroup, listGroups, resetGroup, setGroupPaused } from './groups/admin/group-admin.js'
@@ -59,6 +60,7 @@ import type {
 import { listScheduled, ScheduleRequests } from './schedule/schedule-requests.js'
 import { readOnlyError } from './shared/errors.js'
 import { signalOf } from './shared/giving-up.js'
+import { partitionLosses } from './shared/losses.js'
 import {
   type AlterOptions,
   type CallOptions,
@@ -302,6 +304,16 @@ export class Topic<Value = unknown> {
       partition,
     }
     return unlessAborted(signal, this.#client.control.trim(request))
+  }
+
+  /**
+   * Calls `onLost` if the partition loses records before `stop`. `losses` is its count so far.
+   * @internal
+   */
+  watchLosses(partition: number, onLost: (error: Error) => void): { losses: number; stop(): void } {
+    const { client, place } = this.parts
+    const stop = whenLost(client, place, partition, onLost)
+    return { losses: partitionLosses(client.memory, place.partitions)[partition], stop }
   }
 
   /**

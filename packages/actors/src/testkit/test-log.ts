@@ -96,6 +96,11 @@ export class TestTopic {
   }
 
   /** @internal */
+  watchLosses(): { losses: number; stop(): void } {
+    return { losses: 0, stop() {} }
+  }
+
+  /** @internal */
   async trimAsOwner(_partition: number, before: number): Promise<void> {
     this.trims.push(before)
     this.first = Math.max(this.first, before)

@@ -1,10 +1,8 @@
 import { loadPart } from '../../runtime/load-part.js'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
-import { ForwardingThread } from '../forward/forwarding-thread.js'
 import { InlineTurns } from '../lanes/inline-turns.js'
 import type { StandIn } from '../pool/reader-pool.js'
-import { thisMachine } from '../shared/machine.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { OpenStore } from '../shared/store.js'
 import { notOnClusterError } from '../shared/store-options.js'
@@ -13,10 +11,9 @@ import { WriterGroup } from '../write/writer-group.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { answerAttachedThreads } from './answer-threads.js'
 import { warnOfFailures } from './event-warnings.js'
-import { ForwardingHost } from './forwarding-host.js'
 import { Host } from './host.js'
 import type { HostedLog } from './log-host.js'
-import { ReadOnlyHost } from './read-only-host.js'
+import type { ReadOnlyHost } from './read-only-host.js'
 import { directoryOf, hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
 
 /** Opens the log at a path or URL, and answers attached threads from then on. */
@@ -61,9 +58,9 @@ async function startHost(
   const { startWriter, opener } =
     turns === undefined ? writeInThreads(location, early) : await writeInline(location, memory, turns)
   const { destination, onEvent } = options
-  const openLocal = (): Promise<Host | ReadOnlyHost> =>
+  const openLocal = async (): Promise<Host | ReadOnlyHost> =>
     options.readOnly
-      ? ReadOnlyHost.open(
+      ? (await loadPart(() => import('./read-only-host.js'))).ReadOnlyHost.open(
           root,
           memory,
           { ...options, fileSystem: followed?.fileSystem ?? options.fileSystem },
@@ -73,13 +70,7 @@ async function startHost(
   const host =
     destination === undefined
       ? await openLocal()
-      : new ForwardingHost({
-          memory,
-          name: destination.name,
-          start: (start) => new ForwardingThread(start, destination),
-          machine: thisMachine,
-          onEvent,
-        })
+      : (await loadPart(() => import('./cluster-hosting.js'))).hostRemoteLog(memory, destination, onEvent)
   const client = new LogClient(memory, claimClient(memory), host, turns)
   host.begin(client)
   openClient(memory, client.client)
