@@ -1,6 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
 import { ring } from '../../runtime/lanes/doorbell.js'
-import { loadLater } from '../../runtime/load-part.js'
 import {
   CLIENT_DOORBELL_AT,
   CLIENT_FREE,
@@ -14,7 +13,7 @@ import {
 import { CONTROL_RING_BYTES, callHost } from '../../runtime/messages/control-channel.js'
 import type { ControlCalls } from '../client/calls.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
-import type { ReaderPool } from '../pool/reader-pool.js'
+import { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillRequest } from '../pool/tasks.js'
 import { closedError } from '../shared/errors.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
@@ -51,12 +50,8 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
   let pool: ReaderPool | undefined
   let isClosing = false
   const read = async <Reply>(ask: (pool: ReaderPool) => Promise<Reply>): Promise<Reply> => {
-    if (pool === undefined) {
-      // Loaded lazily, because most attached threads never need it.
-      const loaded = await loadLater(() => import('../pool/reader-pool.js'))
-      if (!isClosing) pool ??= new loaded.ReaderPool(directory, fileSystem)
-    }
-    if (pool === undefined || isClosing) throw closedError()
+    if (isClosing) throw closedError()
+    pool ??= new ReaderPool(directory, fileSystem)
     try {
       return await ask(pool)
     } catch (error) {
