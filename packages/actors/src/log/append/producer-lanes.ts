@@ -10,7 +10,7 @@ import {
   invalidOption,
   WalrusError,
 } from '@walrus-log/core'
-import { LANE_LOSSES_AT, laneAt, PARTITION_DURABILITY_AT, partitionAt } from '../../runtime/memory/layout.js'
+import { LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { decodeRefusal, isFenced, isTimeout, mayBeStored } from '../lanes/outcome.js'
@@ -63,7 +63,7 @@ export class ProducerLanes {
   readonly #first: SharedPartition
   #altered: Durability | undefined
   /** That value's word in shared memory, which each append compares without a call. */
-  readonly #alteredAt: number
+  readonly #alteredView: Int32Array
   #alteredWord = 0
   /** For a producer of commits: the log's count of losses when it was created. See `CursorWriter`. */
   readonly #logLosses: number | undefined
@@ -84,7 +84,7 @@ export class ProducerLanes {
     this.timeouts = owner.shortLived?.timeouts ?? new Timeouts()
     this.#fixed = partition
     this.#first = new SharedPartition(client.memory, topic.partitions[0].slot)
-    this.#alteredAt = partitionAt(topic.partitions[0].slot) + PARTITION_DURABILITY_AT
+    this.#alteredView = this.#first.alteredDurabilityView()
     this.#logLosses = topic.config.name === CURSOR_TOPIC ? logLosses(client.memory) : undefined
     this.#topic = topic
     this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
@@ -216,7 +216,7 @@ export class ProducerLanes {
 
   /** Call before an append, so that its acknowledgement reports a durability that another thread or process has made stricter. */
   noticeDurability(): void {
-    const word = this.#client.memory.words[this.#alteredAt]
+    const word = this.#alteredView[0]
     if (word === this.#alteredWord) return
     this.#alteredWord = word
     this.#altered = this.#first.alteredDurability

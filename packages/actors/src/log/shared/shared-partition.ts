@@ -311,6 +311,12 @@ export class SharedPartition {
     Atomics.store(this.#memory.words, this.#at + PARTITION_DURABILITY_AT, word)
   }
 
+  /** A view of the one word that changes with `alteredDurability`. */
+  alteredDurabilityView(): Int32Array {
+    const at = this.#at + PARTITION_DURABILITY_AT
+    return this.#memory.words.subarray(at, at + 1)
+  }
+
   /** Whether `next` may have been set. The read is not atomic, because producers check this for each record. */
   get hasNext(): boolean {
     return this.#memory.words[this.#at + PARTITION_NEXT_SLOT_AT] !== 0
