@@ -3,10 +3,13 @@ import type { MessagePort } from 'node:worker_threads'
 import { threadNotStarted } from '@walrus-log/core'
 import type { FixedQueue, Piscina, TaskQueue } from 'piscina'
 import { type ThreadCode, type ThreadFlags, threadFlags } from '../../runtime/threads/thread-flags.js'
-import { queueMicrotask } from '../../runtime/timers.js'
+import { queueMicrotask, sleep } from '../../runtime/timers.js'
 
 /** An idle thread is ended after this long. Starting a worker takes about 25 ms. */
 const IDLE_MS = 10_000
+/** How long the end of a pool waits for threads that are starting, and how often it checks them. */
+const START_MS_MAX = 5000
+const START_POLL_MS = 2
 
 const require = createRequire(import.meta.url)
 /** Resolved at load time, because Node caches a package as missing if a lookup once fails for lack of file descriptors. */
@@ -69,6 +72,8 @@ export class TaskPool {
   readonly #pools = new Set<Piscina>()
   /** The work of the pools that are no longer in `#pools`. */
   readonly #past = { done: 0, busyMs: 0 }
+  /** The threads that have loaded the module. */
+  #readyIds = new Set<number>()
   #isEnded = false
   #keepsThread = false
   /** The last error of a thread that had no task. */
@@ -88,7 +93,6 @@ export class TaskPool {
     const library: typeof Piscina = require(PISCINA)
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
-    let readyIds: number[] = []
     const pool = new library({
       ...this.#options,
       minThreads: 0,
@@ -96,10 +100,10 @@ export class TaskPool {
       taskQueue,
       // By default a queued task may go to a thread that is still starting, and fails with it although another thread is free.
       loadBalancer: (_task, threads) =>
-        threads.find(({ id, currentUsage }) => currentUsage === 0 && readyIds.includes(id)) ?? null,
+        threads.find(({ id, currentUsage }) => currentUsage === 0 && this.#readyIds.has(id)) ?? null,
     })
     pool.on('workerCreate', ({ id }) => {
-      readyIds = pool.threads.map(({ threadId }) => threadId).filter((one) => one === id || readyIds.includes(one))
+      this.#readyIds = new Set(this.#threadIds().filter((one) => one === id || this.#readyIds.has(one)))
     })
     this.#pool = pool
     if (this.#keepsThread) this.keepThread()
@@ -167,13 +171,25 @@ export class TaskPool {
   /** Waits for running tasks and ends the threads. */
   async close(): Promise<void> {
     this.#isEnded = true
-    await Promise.all(Array.from(this.#pools, (pool) => pool.close()))
+    await this.#afterStarts((pool) => pool.close())
   }
 
   /** Ends the threads without waiting for running tasks. */
   async destroy(): Promise<void> {
     this.#isEnded = true
-    await Promise.all(Array.from(this.#pools, (pool) => pool.destroy()))
+    await this.#afterStarts((pool) => pool.destroy())
+  }
+
+  /** Node 20 may abort the process if a thread is terminated while piscina requires an ES module in it. */
+  async #afterStarts(end: (pool: Piscina) => Promise<void>): Promise<void> {
+    const isStarting = (): boolean => this.#threadIds().some((id) => !this.#readyIds.has(id))
+    for (let waitedMs = 0; waitedMs < START_MS_MAX && isStarting(); waitedMs += START_POLL_MS)
+      await sleep(START_POLL_MS)
+    await Promise.all(Array.from(this.#pools, end))
+  }
+
+  #threadIds(): number[] {
+    return [...this.#pools].flatMap(({ threads }) => threads.map(({ threadId }) => threadId))
   }
 }
 
