@@ -87,3 +87,12 @@ test.each(['close', 'destroy'] as const)('%s terminates no thread that is loadin
   await task
   expect(existsSync(`${file}.loaded`)).toBe(true)
 })
+
+test('a pool starts no more threads than it has tasks', async () => {
+  const file = `${temporaryDirectory()}/tasks.mjs`
+  writeFileSync(file, 'export const echo = (value) => value')
+  const pool = new TaskPool(file, 'echo', 8, 'package')
+  onTestFinished(() => pool.close())
+  await Promise.all([1, 2, 3].map((value) => pool.run(value, { name: 'echo' })))
+  expect(pool.snapshot.threads).toBeLessThanOrEqual(3)
+})

@@ -98,9 +98,11 @@ export class TaskPool {
       minThreads: 0,
       idleTimeout: IDLE_MS,
       taskQueue,
-      // By default a queued task may go to a thread that is still starting, and fails with it although another thread is free.
+      // A queued task may go to a thread that is still starting, and fail with it. A pool that keeps a thread avoids that, at a price:
+      // piscina then starts as many threads as it may.
       loadBalancer: (_task, threads) =>
-        threads.find(({ id, currentUsage }) => currentUsage === 0 && this.#readyIds.has(id)) ?? null,
+        threads.find(({ id, currentUsage }) => currentUsage === 0 && (!this.#keepsThread || this.#readyIds.has(id))) ??
+        null,
     })
     pool.on('workerCreate', ({ id }) => {
       this.#readyIds = new Set(this.#threadIds().filter((one) => one === id || this.#readyIds.has(one)))
