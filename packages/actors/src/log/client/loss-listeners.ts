@@ -58,6 +58,7 @@ export function whenLost(
     stopListening()
     timer?.cancel()
   }
-  if (client.isInCluster) checkLater()
+  // Of these logs only the test kit's has a store. It loses nothing, and its tests skip years.
+  if (client.isInCluster && !client.memory.hasStore) checkLater()
   return stop
 }
