@@ -56,7 +56,7 @@ export const LOSS_RULES = [
   ]),
   foundIn('applications/entity-rescue', 'losses: ')('an idle shard notices', 'a cluster is asked about idle state', [
     'log/client/loss-listeners',
-    'if («client.isInCluster»)',
+    'if («client.isInCluster» && !client.memory.hasStore)',
     'false',
   ]),
   timeOfCall('between the call and the first pull', 'they are fetched at the call', [
