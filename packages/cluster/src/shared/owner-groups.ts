@@ -34,6 +34,8 @@ export class OwnerGroups {
   /** Until all have claimed: by process that has connected, its members that have not. */
   #unclaimed: Map<string, Set<number>> | undefined = new Map()
   readonly #claimed: Promise<void>
+  /** Counts the claims that a full disk has put off. */
+  #claimsDelayed = 0
   #starting: Promise<GroupCoordinator> | undefined
   #coordinator: GroupCoordinator | undefined
   #isClosed = false
@@ -47,9 +49,13 @@ export class OwnerGroups {
   /** A frozen process loses its partitions at the time limit, as it would under the previous owner. */
   async #awaitClaims(): Promise<void> {
     const clock = new RunningClock(this.#machine)
-    const untilMs = clock.nowMs() + SESSION_TIMEOUT_MS
-    while (!this.#isClosed && clock.nowMs() < untilMs && !this.#haveAllClaimed())
+    let untilMs = clock.nowMs() + SESSION_TIMEOUT_MS
+    while (!this.#isClosed && clock.nowMs() < untilMs && !this.#haveAllClaimed()) {
+      const delayed = this.#claimsDelayed
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
+      // That member is alive, and its jobs must not start elsewhere.
+      if (this.#claimsDelayed > delayed) untilMs = clock.nowMs() + SESSION_TIMEOUT_MS
+    }
     this.#unclaimed = undefined
   }
 
@@ -94,6 +100,7 @@ export class OwnerGroups {
     const ready = await Promise.all([log.configOf(member.topic, member.createdMs), this.#start()]).catch((error) => {
       // A full disk would not have ended this membership under the previous owner, so let the member call again.
       if (member.shares === null || systemErrorCode(withCode(error)) !== 'DISK_FULL') throw error
+      this.#claimsDelayed++
       return new Promise<undefined>((resolve) => this.#machine.after(DISK_FULL_MS, () => resolve(undefined)))
     })
     if (ready === undefined || !isWanted()) return null
