@@ -4,13 +4,11 @@
 import { type Assignment, type TopicOwner, WalrusError, whenAborted } from '@walrus-log/core'
 import { type AckState, offsetOf } from '../../log/append/ack.js'
 import type { OwnProducer } from '../../log/append/own-producer.js'
-import { whenLost } from '../../log/client/loss-listeners.js'
 import { encodedProducer } from '../../log/groups/dead-letters.js'
 import { memberIdentity, type OpenConsumer } from '../../log/groups/group-client.js'
 import { openOwnedTopic } from '../../log/owned-topic.js'
 import { readStored } from '../../log/read/reader.js'
 import { lookUpRecords, type RecordLookup } from '../../log/read/record-lookup.js'
-import { partitionLosses } from '../../log/shared/losses.js'
 import { checkReadOptions, type TopicOptions } from '../../log/shared/options.js'
 import type { Topic } from '../../log/topic.js'
 import { CODECS, EncodedHeaders } from '../../log/values/codec.js'
@@ -175,10 +173,10 @@ export class EntityTopicPartition implements LogPartition {
   }
 
   whenLost(signal: AbortSignal, onLost: (error: Error) => void): void {
-    const { client, place } = this.#topic.parts
-    if (!client.isForwarded || signal.aborted) return
-    whenAborted(signal, whenLost(client, place, this.#partition, onLost))
-    this.#losses = partitionLosses(client.memory, place.partitions)[this.#partition]
+    if (!this.#topic.parts.client.isForwarded || signal.aborted) return
+    const { losses, stop } = this.#topic.watchLosses(this.#partition, onLost)
+    whenAborted(signal, stop)
+    this.#losses = losses
   }
 
   /** The producer takes encoded values, so that a value that cannot be stored is refused before it gets a sequence. */
