@@ -31,6 +31,20 @@ test.each(['each', 'transform'] as const)('every callback of %s starts in an emp
   expect(kept).toEqual(['a', 'b', 'b', 'c'])
 })
 
+test('a synchronous handler does not see what its last call has entered', async () => {
+  const tenant = new AsyncLocalStorage<string>()
+  onTestFinished(() => tenant.disable())
+  const jobs = await (await openLog(temporaryDirectory())).topic<string>('jobs', { codec: 'utf8' })
+  await jobs.appendBatch(['a', 'b', 'c'])
+  const inherited: unknown[] = []
+  const handle: Deliver<string> = ({ value }) => {
+    inherited.push(tenant.getStore())
+    tenant.enterWith(value)
+  }
+  await tenant.run('request', () => jobs.consumer('g', { follow: false }).each(handle))
+  expect(inherited).toEqual([undefined, undefined, undefined])
+})
+
 describe('a faulty retryMs', () => {
   const failure = new Error('no tax rate')
   const bug = new TypeError('no headers')

@@ -1,7 +1,7 @@
 // Gives each call of a handler an empty async context. `inNoContext` does the same with a new resource, which adds 90 ns instead of 20.
 // Here all calls share one, and the stores that a call has entered are removed after it.
 
-import { AsyncResource } from 'node:async_hooks'
+import { AsyncResource, executionAsyncId } from 'node:async_hooks'
 import { inNoContext } from '../../../runtime/async-context.js'
 import { simulation } from '../../../runtime/simulation.js'
 
@@ -9,11 +9,14 @@ const { runInAsyncScope } = AsyncResource.prototype
 /** Before Node 24, an `AsyncLocalStorage` sets its store as a property of the running resource. These are the keys of those properties. */
 const entered: PropertyKey[] = []
 let shared: AsyncResource | undefined
+/** The id of `shared`, if removing its properties empties the context. A context frame is restored only by leaving the scope. */
+let reusableId = -1
 
 function newResource(): AsyncResource {
   const resource = new AsyncResource('WALRUS', { requireManualDestroy: true }).emitDestroy()
-  for (const key of Object.getOwnPropertySymbols(resource))
-    if (/store/i.test(key.description ?? '')) Reflect.deleteProperty(resource, key)
+  const keys = Object.getOwnPropertySymbols(resource)
+  for (const key of keys) if (/store/i.test(key.description ?? '')) Reflect.deleteProperty(resource, key)
+  if (!keys.some(({ description }) => /frame/i.test(description ?? ''))) reusableId = resource.asyncId()
   // A prototype's trap sees only the properties that the resource does not have yet.
   const noting = new Proxy(AsyncResource.prototype, {
     set(prototype, key, value, receiver) {
@@ -24,19 +27,30 @@ function newResource(): AsyncResource {
   return Object.setPrototypeOf(resource, noting)
 }
 
+const isSimulated = (): boolean => simulation.bind(newResource) !== newResource
+
+function removeStores(): void {
+  while (entered.length > 0) Reflect.deleteProperty(shared!, entered.pop()!)
+}
+
 /** Wraps a handler. Wrapped handlers must not call each other. */
 export function inEmptyContexts<First, Second>(
   handle: (first: First, second: Second) => unknown,
 ): (first: First, second: Second) => unknown {
-  const isSimulated = simulation.bind(newResource) !== newResource
-  if (isSimulated) return (first, second) => inNoContext(() => handle(first, second))
+  if (isSimulated()) return (first, second) => inNoContext(() => handle(first, second))
   shared ??= inNoContext(newResource)
-  const resource = shared
   return (first, second) => {
     try {
-      return runInAsyncScope.call(resource, handle, undefined, first, second)
+      if (executionAsyncId() !== reusableId) return runInAsyncScope.call(shared, handle, undefined, first, second)
+      removeStores()
+      return handle(first, second)
     } finally {
-      while (entered.length > 0) Reflect.deleteProperty(resource, entered.pop()!)
+      removeStores()
     }
   }
+}
+
+/** Wraps a loop over wrapped handlers. Those that it calls synchronously then share its scope, which saves a tenth of an empty call. */
+export function inOneScope(loop: () => void): () => void {
+  return reusableId < 0 || isSimulated() ? loop : () => runInAsyncScope.call(shared, loop)
 }

@@ -24,7 +24,7 @@ import type { FilledConsumerOptions } from '../../shared/options.js'
 import type { ConsumerSession } from '../consumer-session.js'
 import { DeadLetters, errorText, letterHeaders } from '../dead-letters.js'
 import type { PartitionWatch } from '../partition-watch.js'
-import { inEmptyContexts } from './call-context.js'
+import { inEmptyContexts, inOneScope } from './call-context.js'
 import { CallSignals, HandlerCall } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
 import { type Deliver, type FilledEachOptions, RetryFault, summaryOf } from './each-options.js'
@@ -58,6 +58,8 @@ export class EachRun implements Contender, SlotUser {
   readonly deliveries: RetryScheduler<LogRecord>
   readonly #parts: EachParts
   readonly #deliver: Deliver<unknown>
+  /** Starts as many calls as allowed. */
+  readonly #proceed: () => void
   readonly #options: FilledEachOptions
   readonly #signals = new CallSignals()
   readonly #deadlines: CallDeadlines<HandlerCall<LogRecord>> | undefined
@@ -122,6 +124,9 @@ export class EachRun implements Contender, SlotUser {
       timeoutMs === undefined ? undefined : ({ signal }) => signal,
     )
     this.#deliver = inEmptyContexts(traced)
+    this.#proceed = inOneScope(() => {
+      for (let delivery = this.#next(); delivery !== undefined; delivery = this.#next()) void this.#callInTurn(delivery)
+    })
     this.#options = options
   }
 
@@ -316,11 +321,6 @@ export class EachRun implements Contender, SlotUser {
   /** Without `follow`: whether all records of the currently assigned partitions are handled. */
   get #isExhausted(): boolean {
     return !this.#parts.options.follow && this.deliveries.isEmpty && !this.#parts.session.held.hasMore
-  }
-
-  /** Starts as many calls as allowed. */
-  #proceed(): void {
-    for (let delivery = this.#next(); delivery !== undefined; delivery = this.#next()) void this.#callInTurn(delivery)
   }
 
   #next(): Delivery<LogRecord> | undefined {
