@@ -21,6 +21,17 @@ function recording(calls: string[], deliver: Deliver<string> = () => {}): Delive
   }
 }
 
+test("the test kit's settle() includes the commit of every finished call", () =>
+  withTestKit(async (kit) => {
+    const topic = await topicOf(kit, [])
+    void topic.consumer('g').each(() => {}, { parallel: 100 })
+    for (const value of ['a1', 'a2', 'a3']) {
+      await topic.append(value)
+      await kit.settle()
+      expect(await topic.groups()).toMatchObject([{ lag: 0 }])
+    }
+  }))
+
 describe('timeoutMs', () => {
   test('aborts the signal, fails the attempt, and unblocks the key even if the call ignores the signal', () =>
     withTestKit(async (kit) => {

@@ -28,6 +28,8 @@ export interface DeliveryRules<Item = unknown> extends KeyLimits {
   dueMsMax?: (() => number) | undefined
   /** Whether there are unread records. If this is set, commits are spaced out during a backlog, so that each covers more. */
   hasBacklog?: (() => boolean) | undefined
+  /** Whether a commit of nothing but successful calls waits for `PACE_MS` after the previous one, so that it covers more. */
+  pacesCommits?: boolean | undefined
   /** Limits on the number and total size of a partition's records that are read but not yet handled. */
   openMax?: number
   openBytesMax?: number
@@ -61,6 +63,8 @@ const READ_AHEAD = 1024
 const COMMIT_PAUSE_MS_PER_RECORD = 0.01
 /** See `DeliveryRules.hasBacklog`. */
 const BACKLOG_COMMIT_PAUSE_MS = 50
+/** See `DeliveryRules.pacesCommits`. Otherwise records that arrive one by one each cost a second append and sync, for their cursor. */
+const PACE_MS = 10
 
 /**
  * Pure: the caller reads the records, calls the handler, writes the commits, and passes in the Unix time in milliseconds.
@@ -85,6 +89,8 @@ export class RetryScheduler<Item> {
   readonly #order: DeliveryOrder
   readonly #isManual: boolean
   readonly #repeatsMax: number
+  /** Pacing ends at this many uncommitted attempts. It is half of the checkpoint's interval, so that calls can start during the commit. */
+  readonly #pacedMax: number
   readonly #dueMsMax: (() => number) | undefined
   readonly #hasBacklog: (() => boolean) | undefined
   readonly #openMax: number
@@ -109,6 +115,9 @@ export class RetryScheduler<Item> {
   #nowMs = 0
   #commitMs = 0
   #backlogCommitMs = 0
+  #pacedCommitMs = 0
+  /** The records that have succeeded since the last commit began, at their first attempt and without a crash mark. */
+  #succeeded = 0
   #handled = 0
   #failed = 0
   #dead = 0
@@ -127,6 +136,8 @@ export class RetryScheduler<Item> {
     this.#isManual = checkpoint === 'manual'
     if (checkpoint === 'manual') this.#repeatsMax = Number.POSITIVE_INFINITY
     else this.#repeatsMax = checkpoint === 'each' ? parallel : Math.max(parallel, checkpoint.every)
+    const interval = typeof checkpoint === 'object' ? checkpoint.every : parallel
+    this.#pacedMax = rules.pacesCommits ? interval / 2 : 0
     this.#openMax = openMax ?? OPEN_RECORDS_MAX
     this.#openBytesMax = openBytesMax ?? OPEN_BYTES_MAX
     this.#rate = ratePerSecond === undefined ? undefined : new RateLimit(ratePerSecond)
@@ -196,6 +207,7 @@ export class RetryScheduler<Item> {
     if (open.drain !== undefined) this.#park(open)
     else this.drain(partition)
     open.isGone = true
+    this.#succeeded = 0
     this.#loaded -= open.loaded
     this.#loadedBytes -= open.bytes
     this.#guard?.revoke(open)
@@ -352,6 +364,7 @@ export class RetryScheduler<Item> {
   handled(delivery: Delivery<Item>): void {
     if (!this.#end(delivery)) return
     this.#handled++
+    if (delivery.tries === 0 && delivery.suspicion === 0) this.#succeeded++
     delivery.of.handled(delivery)
     this.#guard?.ended(delivery)
     this.#free(delivery)
@@ -427,7 +440,17 @@ export class RetryScheduler<Item> {
 
   #commitDueMs(): number {
     const isFilling = this.#hasBacklog !== undefined && (this.#ready > 0 || this.#hasBacklog())
-    return isFilling ? Math.max(this.#commitMs, this.#backlogCommitMs) : this.#commitMs
+    if (isFilling) return Math.max(this.#commitMs, this.#backlogCommitMs)
+    return this.#isPaced() ? Math.max(this.#commitMs, this.#pacedCommitMs) : this.#commitMs
+  }
+
+  /** Any change of a cursor other than a success ends the pause: a failure, a dead letter, a repair or a crash mark. */
+  #isPaced(): boolean {
+    if (this.#succeeded === 0 || this.#started - this.#durable >= this.#pacedMax || this.#draining.size > 0)
+      return false
+    let uncommitted = 0
+    for (const { changes, changesBegun } of this.#partitions.values()) uncommitted += changes - changesBegun
+    return uncommitted === this.#succeeded
   }
 
   get running(): number {
@@ -497,6 +520,8 @@ export class RetryScheduler<Item> {
     this.#begun = this.#ended
     this.#commitMs = this.#nowMs + Math.floor(listed * COMMIT_PAUSE_MS_PER_RECORD)
     this.#backlogCommitMs = this.#nowMs + BACKLOG_COMMIT_PAUSE_MS
+    this.#pacedCommitMs = this.#nowMs + PACE_MS
+    this.#succeeded = 0
     if (cursors.length > 0) return { cursors, covers: this.#begun }
     this.#durable = this.#begun
     return undefined

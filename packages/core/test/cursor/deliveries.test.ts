@@ -137,6 +137,75 @@ describe('the retry scheduler', () => {
   })
 })
 
+describe('a paced commit', () => {
+  type Scheduler = RetryScheduler<number>
+
+  /** A scheduler that has committed one success at time 0, and has another to commit. */
+  function afterCommit(rules: Partial<DeliveryRules> = {}): Scheduler {
+    const deliveries = deliveriesOf(100, { parallel: 10, checkpoint: 'each', pacesCommits: true, ...rules })
+    deliveries.handled(deliveries.start()!)
+    expect(deliveries.isCommitDue).toBe(true)
+    deliveries.end(deliveries.maybeBegin()!)
+    expect(deliveries.wakeMs).toBe(Number.POSITIVE_INFINITY)
+    deliveries.handled(deliveries.start()!)
+    return deliveries
+  }
+
+  it('is due 10 ms after the previous one', () => {
+    const deliveries = afterCommit()
+    deliveries.wake(9)
+    expect([deliveries.isCommitDue, deliveries.wakeMs]).toEqual([false, 10])
+    deliveries.wake(10)
+    expect(deliveries.isCommitDue).toBe(true)
+  })
+
+  it.each([
+    [{ parallel: 1 }, 1],
+    [{ parallel: 10 }, 5],
+    [{ checkpoint: { every: 1 } }, 1],
+    [{ checkpoint: { every: 4 } }, 2],
+    [{ checkpoint: { every: 40 } }, 20],
+    [{ pacesCommits: false }, 1],
+  ])('with %j is due at once after %i calls', (rules, calls) => {
+    const deliveries = afterCommit(rules)
+    for (let handled = 1; handled < calls; handled++) {
+      expect(deliveries.isCommitDue).toBe(false)
+      deliveries.handled(deliveries.start()!)
+    }
+    expect(deliveries.isCommitDue).toBe(true)
+  })
+
+  it.each<[string, (deliveries: Scheduler) => unknown]>([
+    ['a failure', (deliveries) => deliveries.failed(deliveries.start()!, 1000)],
+    ['a dead letter', (deliveries) => deliveries.deadLettered(deliveries.start()!)],
+    ['the start of a drain', (deliveries) => deliveries.drain(0)],
+    ['the removal of a crash mark', (deliveries) => deliveries.of(0).watch(!deliveries.of(0).isWatched)],
+    [
+      'a failed commit',
+      (deliveries) => {
+        deliveries.maybeBegin()
+        deliveries.handled(deliveries.start()!)
+        deliveries.fail()
+      },
+    ],
+    [
+      'a successful retry',
+      (deliveries) => {
+        const delivery = deliveries.start()!
+        deliveries.failed(delivery, 0)
+        deliveries.end(deliveries.maybeBegin()!)
+        deliveries.wake(0)
+        while (deliveries.start() !== delivery);
+        deliveries.handled(delivery)
+      },
+    ],
+  ])('is due at once after %s', (_what, change) => {
+    const deliveries = afterCommit()
+    change(deliveries)
+    expect(deliveries.isCommitDue).toBe(true)
+  })
+})
+
 describe('the marks of a cursor', () => {
   const marks: CursorMarks = { end: 1300, open: [1000, 1002, 1200, 1201], retries: [1200, 2, 300], failed: 5, dead: 1 }
   const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')

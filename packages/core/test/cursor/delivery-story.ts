@@ -194,6 +194,7 @@ export class DeliveryStory {
       checkpoint: this.#pick(['each', { every: 1 + this.#below(12) }] as const)!,
       ratePerSecond: this.#hasLimits ? this.#pick([undefined, 0.8, 300]) : undefined,
       countsCrashes: this.#countsCrashes,
+      pacesCommits: this.#joined % 3 !== 2,
       openMax: 2 + this.#below(20),
       openBytesMax: 20 + this.#below(200),
     }

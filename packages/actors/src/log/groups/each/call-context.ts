@@ -27,7 +27,8 @@ function newResource(): AsyncResource {
   return Object.setPrototypeOf(resource, noting)
 }
 
-const isSimulated = (): boolean => simulation.bind(newResource) !== newResource
+/** Whether the caller runs in the test kit. */
+export const isSimulated = (): boolean => simulation.bind(newResource) !== newResource
 
 function removeStores(): void {
   while (entered.length > 0) Reflect.deleteProperty(shared!, entered.pop()!)

@@ -24,7 +24,7 @@ import type { FilledConsumerOptions } from '../../shared/options.js'
 import type { ConsumerSession } from '../consumer-session.js'
 import { DeadLetters, errorText, letterHeaders } from '../dead-letters.js'
 import type { PartitionWatch } from '../partition-watch.js'
-import { inEmptyContexts, inOneScope } from './call-context.js'
+import { inEmptyContexts, inOneScope, isSimulated } from './call-context.js'
 import { CallSignals, HandlerCall } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
 import { type Deliver, type FilledEachOptions, RetryFault, summaryOf } from './each-options.js'
@@ -108,7 +108,9 @@ export class EachRun implements Contender, SlotUser {
     const checkpoint = options.transform === undefined ? parts.options.checkpoint : transformCheckpoint(parts, options)
     const dueMsMax = (): number => Math.ceil(this.#nowMs + options.pauseMsMax)
     const hasBacklog = options.transform && (() => parts.session.held.hasMore)
-    const rules = { parallel, order, checkpoint, ratePerSecond, countsCrashes, dueMsMax, hasBacklog }
+    // A transaction's output is invisible until its commit. In the test kit, `settle` includes the commits, and does not move the clock.
+    const pacesCommits = options.transform === undefined && !isSimulated()
+    const rules = { parallel, order, checkpoint, ratePerSecond, countsCrashes, dueMsMax, hasBacklog, pacesCommits }
     // A redriven record is older than its offset says, and somebody has asked for it to run.
     const coalesces = options.coalesce ? (record: LogRecord): boolean => !record.isRedriven : undefined
     this.deliveries = new RetryScheduler({ ...rules, parallelPerKey, ratePerSecondPerKey, coalesces })
