@@ -37,6 +37,7 @@ export const IMPORT_RULES = {
     'log/write': 'runtime/** log/{shared,lanes,commit}',
     'log/client': 'runtime/** log/{shared,lanes,pool}',
     'log/forward': 'runtime/** log/{shared,lanes,pool,write,client}',
+    'log/direct': 'runtime/** log/{shared,lanes,pool,client,forward}',
     'log/append': 'runtime/** log/{shared,values,lanes,client}',
     'log/read': 'runtime/** log/{shared,values,pool,client}',
     'log/maintenance': 'runtime/** log/{shared,pool,client,read}',
@@ -45,8 +46,8 @@ export const IMPORT_RULES = {
       'runtime/** log/{shared,values,lanes,client,append,read,transaction,groups/**}',
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
     'log/host':
-      'runtime/** log/{shared,values,lanes,pool,write,client,forward,append,read,maintenance,transaction,groups/**,schedule}',
-    'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,append,read,groups/coordinator,host}',
+      'runtime/** log/{shared,values,lanes,pool,write,client,forward,direct,append,read,maintenance,transaction,groups/**,schedule}',
+    'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,direct,append,read,groups/coordinator,host}',
     log: 'runtime/** log/**',
     // The actor system. Its kernel is pure: threads, clocks and transports are passed to it.
     'system/kernel': 'runtime runtime/tracing',

@@ -19,6 +19,7 @@ import { KAFKA_RECORDS_RULES } from './rules/kafka/kafka-records.mjs'
 import { KAFKA_TRANSACTIONS_RULES } from './rules/kafka/kafka-transactions.mjs'
 import { KAFKA_WIRE_RULES } from './rules/kafka/kafka-wire.mjs'
 import { LINK_RULES } from './rules/links.mjs'
+import { DIRECT_RULES } from './rules/direct.mjs'
 import { LOSS_RULES } from './rules/losses.mjs'
 import { NODE_RULES } from './rules/nodes.mjs'
 import { PAUSE_RULES } from './rules/pauses.mjs'
@@ -646,6 +647,7 @@ export const WORLD_RULES = [
   ...SECURING_RULES,
   ...PAUSE_RULES,
   ...LOSS_RULES,
+  ...DIRECT_RULES,
   ...SHARED_LOG_RULES,
   ...SHARED_MIRROR_RULES,
   ...SECURE_STATES_RULES,

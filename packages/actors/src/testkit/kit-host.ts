@@ -31,9 +31,8 @@ export class KitHost extends ForwardingHost {
     for (const place of partitions) {
       const shared = new SharedPartition(this.memory, place.slot)
       shared.setAwaitsStore(config.durability === 'store' ? place.writer : undefined)
-      // A waiter that never leaves keeps the end current, so `offsets()` includes transactions and scheduled records.
-      shared.addWaiter()
-      this.#client.follow(place)
+      // This keeps the end current, so `offsets()` includes transactions and scheduled records.
+      this.#client.followByForwarder(place)
     }
   }
 

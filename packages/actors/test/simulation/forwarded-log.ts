@@ -102,6 +102,10 @@ export class ForwardedLog {
     this.#groups = new GroupClient(this.#client, host.groups.place)
   }
 
+  get client(): LogClient {
+    return this.#client
+  }
+
   /** Mirrors `forwarding.actor.ts`. */
   #start({ memory, writer, resume }: WriterStart<ForwardedPartition>): WriterThreads {
     const { opener, startForwarder } = this.#options

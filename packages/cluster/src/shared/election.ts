@@ -35,6 +35,8 @@ export interface OwnerLink {
   readonly pid: number
   /** The version of the protocol that both sides speak. */
   readonly version: number
+  /** See `Welcome`. */
+  readonly key: number | undefined
   /** Whether this process is the owner. */
   readonly isOwn: boolean
 }
@@ -157,7 +159,7 @@ export class Election {
       const welcome = (answer: Welcome): void => {
         if (!('version' in answer))
           return reject(answer.refusal ? decodeError(answer.refusal) : incompatible(answer.pid, answer.versions))
-        this.link = { calls, channel, pid: answer.pid, version: answer.version, isOwn }
+        this.link = { calls, channel, pid: answer.pid, version: answer.version, key: answer.key, isOwn }
         onChanged()
       }
       const receive = (message: unknown): void => {

@@ -1,5 +1,6 @@
 import type { OwnerState, OwnerUpdate, SentEvent, SharedCalls } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { encodeError, systemErrorCode } from '@walrus-log/core'
+import type { OwnerLink } from './election.js'
 import type { HostMirror } from './host-mirror.js'
 import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'
 
@@ -85,6 +86,21 @@ export class OwnerUpdates implements SharedCalls {
 
   changesStored(): Promise<void> {
     return this.#mirror.changesStored()
+  }
+
+  sentDirectly(frames: number): void {
+    this.#client.hasChanged = true
+    this.#directCalls?.ask(undefined, 'sentDirectly', frames).catch(() => {})
+  }
+
+  endDirect(): void {
+    this.#directCalls?.ask(undefined, 'endDirect').catch(() => {})
+  }
+
+  /** A direct connection ends with its session, so these calls are not repeated. */
+  get #directCalls(): OwnerLink['calls'] | undefined {
+    const { link } = this.#client.election
+    return link?.key === undefined ? undefined : link.calls
   }
 
   async beginClosing(): Promise<void> {

@@ -1,4 +1,4 @@
-import type { OwnedLog, OwnerHooks } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { type OwnedLog, type OwnerHooks, readHello } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { LogEvent } from '@walrus-log/actors/internal/log/shared/events.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
@@ -143,9 +143,15 @@ export class Owner implements SessionOwner {
 
   /** `isOwn` means that the client is this process. */
   accept(channel: Channel, isOwn: boolean): void {
-    let session: OwnerSession | undefined
+    let session: { receive(message: unknown): void; end(): void } | undefined
     this.#channels.set(channel, undefined)
     const greet = (greeting: unknown): void => {
+      const hello = readHello(greeting)
+      if (hello !== undefined) {
+        this.#channels.delete(channel)
+        session = this.#sessionOf(hello.key)?.direct.accept(channel, hello.frames)
+        return void (session ?? channel.close())
+      }
       const { pid } = this.#machine
       const version = isGreeting(greeting) ? commonVersion(greeting.versions) : undefined
       if (version === undefined || !isGreeting(greeting)) {
@@ -157,10 +163,12 @@ export class Owner implements SessionOwner {
         if (version > 1) channel.send({ versions: VERSIONS, pid, refusal: encodeError(tooMany()) } satisfies Welcome)
         return channel.close()
       }
-      session = new OwnerSession(this, channel, greeting, version, isOwn)
-      this.#channels.set(channel, session)
-      if (isOwn) this.#own = session
-      channel.send({ version, pid } satisfies Welcome)
+      const key = version < 2 ? undefined : this.#newKey()
+      const accepted = new OwnerSession(this, channel, greeting, { version, key, isOwn })
+      session = accepted
+      this.#channels.set(channel, accepted)
+      if (isOwn) this.#own = accepted
+      channel.send({ version, pid, key } satisfies Welcome)
       this.preferenceChanged()
     }
     channel.listen(
@@ -171,6 +179,16 @@ export class Owner implements SessionOwner {
         this.#scheduleSweep()
       },
     )
+  }
+
+  /** Random, so that it differs from the keys of earlier owners. */
+  #newKey(): number {
+    const key = 1 + Math.floor(this.#machine.random() * (2 ** 31 - 1))
+    return this.#sessionOf(key) === undefined ? key : this.#newKey()
+  }
+
+  #sessionOf(key: number): OwnerSession | undefined {
+    return this.#sessions().find((session) => session.key === key)
   }
 
   #sessions(): OwnerSession[] {

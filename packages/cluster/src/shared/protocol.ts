@@ -6,6 +6,8 @@
 //   owner:  `CAN_OWN`, when it has a fault of its own process. The client answers by calling `canOwn` (version 2)
 //   owner:  `YIELD`, before it makes way for another process
 //
+// From version 2 on, a process's main thread may open a *direct* connection too: see `actors/log/direct/frames.ts`.
+//
 // Two releases share a log during a deploy. So add a version for every change, and keep speaking that of the last release.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
@@ -42,7 +44,8 @@ export interface Greeting {
 }
 
 export type Welcome =
-  | { version: number; pid: number }
+  /** `key` identifies the session to its direct connection (version 2). */
+  | { version: number; pid: number; key?: number | undefined }
   | { versions: SharedLogVersions; pid: number; refusal?: EncodedError }
 
 export const YIELD = ['yield'] as const
@@ -58,6 +61,9 @@ export interface OwnerCalls extends ServedCalls {
   canOwn(canOwn: boolean): void
   /** Version 2. The process is closing the log, so the owner that answers must not leave the store's lease to it. */
   depart(): void
+  /** Version 2. See `SharedCalls`. */
+  sentDirectly(frames: number): void
+  endDirect(): void
   /** See `GroupCoordinator.attend`. */
   attend(member: DistantMember): Attendance | null
   leave(id: number): void

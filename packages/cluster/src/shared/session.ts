@@ -9,6 +9,7 @@ import {
   isFaultOfProcess,
   WalrusError,
 } from '@walrus-log/core'
+import { DirectConnection } from './direct-connection.js'
 import type { OwnerGroups } from './owner-groups.js'
 import { CAN_OWN, type Greeting, type OwnerCalls } from './protocol.js'
 import type { Channel } from './shared-machine.js'
@@ -22,6 +23,12 @@ export interface SessionOwner {
   state(log: OwnedLog): OwnerState
   preferenceChanged(): void
   maybeMakeWay(fault: unknown): Promise<void>
+}
+
+interface SessionTerms {
+  version: number
+  key: number | undefined
+  isOwn: boolean
 }
 
 type SessionCalls = Omit<OwnerCalls, keyof OwnedLog['calls']>
@@ -42,6 +49,9 @@ export class OwnerSession {
   hasDeparted = false
   /** The version of the protocol that both sides speak. */
   readonly version: number
+  /** See `Welcome`. */
+  readonly key: number | undefined
+  readonly direct: DirectConnection
   readonly #owner: SessionOwner
   readonly #channel: Channel
   readonly #isOwn: boolean
@@ -55,8 +65,10 @@ export class OwnerSession {
   #wake: (() => void) | undefined
   #onCanOwn: ((canOwn: boolean) => void) | undefined
 
-  constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, version: number, isOwn: boolean) {
+  constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, { version, key, isOwn }: SessionTerms) {
     this.version = version
+    this.key = key
+    this.direct = new DirectConnection(owner, (call) => this.#start(call))
     this.isPreferred = greeting.isPreferred
     this.#owner = owner
     this.#channel = channel
@@ -67,12 +79,16 @@ export class OwnerSession {
     void owner.opened.then(() => {
       const early = this.#early ?? []
       this.#early = undefined
-      for (const call of early) this.receive(call)
+      for (const call of early) this.#start(call)
     })
   }
 
   receive(message: unknown): void {
     if (!isCall(message)) return this.#channel.close()
+    if (!this.direct.maybeHold(message)) this.#start(message)
+  }
+
+  #start(message: CallMessage): void {
     const [, , name, args] = message
     if (this.#owner.isClosing && name !== 'ping') return
     if (this.#early !== undefined && !EARLY.includes(name)) {
@@ -123,6 +139,8 @@ export class OwnerSession {
     depart: () => {
       this.hasDeparted = true
     },
+    sentDirectly: () => {},
+    endDirect: () => this.direct.close(),
     attend: (member) => this.#attend(member),
     leave: (id) => this.#leave(id),
     groups: (topic) => this.#owner.groups.groups(topic),
@@ -153,7 +171,7 @@ export class OwnerSession {
     const { log } = this.#owner
     if (log === undefined) return undefined
     const { handle, ...state } = this.#owner.state(log)
-    return this.#isOwn ? { ...state, handle } : state
+    return { ...state, key: this.key, ...(this.#isOwn && { handle }) }
   }
 
   async #nextUpdate(): Promise<OwnerUpdate> {
@@ -189,6 +207,7 @@ export class OwnerSession {
 
   end(): void {
     this.#early &&= []
+    this.direct.end()
     this.#onCanOwn?.(false)
     for (const id of [...this.#members]) this.#leave(id)
   }

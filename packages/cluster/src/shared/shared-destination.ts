@@ -115,6 +115,7 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     missing: () => [],
     ownerPid: () => client.election.ownerPid(),
     connection: () => client.election.link,
+    directKey: () => client.election.link?.key,
     whenConnected: (action) => client.link === undefined && client.whenChanged(action),
     append,
     read: byFiles,

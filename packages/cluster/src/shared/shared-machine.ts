@@ -6,7 +6,7 @@ import type { Clock, DirectoryLock } from '@walrus-log/core'
 
 /** One end of a connection. Messages arrive in order, and none is lost unless the connection ends. */
 export interface Channel {
-  /** The message's bytes must not be changed afterwards. Does nothing once the connection has ended. */
+  /** The message's bytes must not be changed afterwards, unless it is only bytes: those are a direct connection's frame. Does nothing once the connection has ended. */
   send(message: unknown): void
   /** Call this once, in the turn in which the channel was made. */
   listen(onMessage: (message: unknown) => void, onEnd: () => void): void

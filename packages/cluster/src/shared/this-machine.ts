@@ -14,10 +14,9 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import net from 'node:net'
-import os from 'node:os'
 import path from 'node:path'
 // Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
-import { canLoadParts, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import { canLoadParts, readHello, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import {
   type DirectoryLock,
@@ -36,22 +35,20 @@ import {
 import { decodeLocal, FRAME_BYTES_MAX, writeLocal } from '../net/wire/binary-protocol.js'
 import { FrameReader } from '../net/wire/frame-reader.js'
 import { GatheredWrites } from '../net/wire/gathered-writes.js'
+import { connectTo, DIRECT_FRAME_BYTES_MAX, SOCKET_FILE, socketPath, writeFrame } from './local-socket.js'
 import { OwnerMark } from './owner-mark.js'
 import { GREETING_BYTES_MAX, PROCESSES_MAX } from './protocol.js'
 import { SharedFileLock } from './shared-file-lock.js'
 import type { Channel, OnOwnerTrouble, SharedMachine } from './shared-machine.js'
 
-const SOCKET_FILE = 'socket'
 const KNOCK_FILE = 'knock'
 const PROCESS_SUFFIX = '.process'
-/** The longest path of a socket that both Linux and macOS accept. */
-const SOCKET_PATH_BYTES_MAX = 103
 /** The errors of `connect` while no process listens, or while a frozen one has a full backlog. */
 const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EAGAIN']
 /** The errors of `bind` on a file system without sockets. */
 const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
 
-/** Beyond `PROCESSES_MAX`, this many connections are accepted to be told about that limit. */
+/** Each process has two connections. Beyond those, this many connections are accepted to be told about that limit. */
 const REFUSED_CONNECTIONS_MAX = 64
 /** How often a process checks that the files that it has locked are still there. */
 const RENEW_MS = 1000
@@ -151,20 +148,6 @@ function isLockedElseRemove(file: string): boolean {
   }
 }
 
-/** A path to the socket that is short enough, and is valid until `release`. */
-function socketPath(directory: string): { path: string; release(): void } {
-  const folder = path.join(directory, SHARED_FOLDER)
-  const whole = path.join(folder, SOCKET_FILE)
-  if (Buffer.byteLength(whole) <= SOCKET_PATH_BYTES_MAX) return { path: whole, release() {} }
-  if (process.platform === 'linux') {
-    const descriptor = fs.openSync(folder, 'r')
-    return { path: `/proc/self/fd/${descriptor}/${SOCKET_FILE}`, release: () => fs.closeSync(descriptor) }
-  }
-  const temporary = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-'))
-  fs.symlinkSync(folder, path.join(temporary, 'log'))
-  return { path: path.join(temporary, 'log', SOCKET_FILE), release: () => fs.rmSync(temporary, { recursive: true }) }
-}
-
 /** Listens, and watches over the owner's files in the folder. */
 async function keepListening(
   sameDirectory: () => string,
@@ -218,16 +201,16 @@ async function keepListening(
 }
 
 async function listen(directory: string, accept: (channel: Channel) => void): Promise<{ stop(): void }> {
-  const place = socketPath(directory)
+  const place = await socketPath(path.join(directory, SHARED_FOLDER))
   const server = net.createServer((socket) => accept(channelOf(socket)))
-  server.maxConnections = PROCESSES_MAX + REFUSED_CONNECTIONS_MAX
+  server.maxConnections = 2 * PROCESSES_MAX + REFUSED_CONNECTIONS_MAX
   let isStopped = false
   const stop = (): void => {
     if (isStopped) return
     isStopped = true
     // This also removes the socket's file, by its path.
     server.close()
-    place.release()
+    void place.release()
   }
   try {
     fs.rmSync(place.path, { force: true })
@@ -257,37 +240,37 @@ function giveAway(file: string, uid: number, gid: number): void {
 }
 
 async function connect(directory: string): Promise<Channel | undefined> {
-  let place: ReturnType<typeof socketPath> | undefined
   try {
-    place = socketPath(directory)
-    const socket = net.connect(place.path)
-    await once(socket, 'connect')
-    return channelOf(socket)
+    return channelOf(await connectTo(path.join(directory, SHARED_FOLDER)))
   } catch (cause) {
     const code = systemErrorCode(cause)
     if (NOT_LISTENING.includes(code)) return undefined
     if (code !== 'EACCES') throw cause
     const message = `this user may not use the shared log ${directory}; grant this user or its group write permission for all its files, including ${SHARED_FOLDER}/${SOCKET_FILE}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'directory', cause })
-  } finally {
-    place?.release()
   }
 }
 
-/** Frees the memory that held only appends, whose bytes the owner has copied. Left to the garbage collector, it would halve their rate. */
-function receive(frames: FrameReader, chunk: Buffer, onMessage: (message: unknown) => void): void {
-  let isChunkInUse = false
-  frames.add(chunk)
-  for (let body = frames.next(); body !== undefined; body = frames.next()) {
-    const message = decodeLocal(body)
-    frames.bytesMax = FRAME_BYTES_MAX
-    onMessage(message)
-    const isAppend = Array.isArray(message) && message[0] === 'call' && message[2] === 'append'
-    const { buffer } = body as Buffer
-    if (buffer === chunk.buffer) isChunkInUse ||= !isAppend
-    else if (isAppend) freeOwnBytes(new Uint8Array(buffer))
+/** Returns a function that takes a socket's chunks. The first frame shows whether the connection is direct, and its frames are not decoded. */
+function receiver(onMessage: (message: unknown) => void): (chunk: Buffer) => void {
+  const frames = new FrameReader(GREETING_BYTES_MAX)
+  let isDirect: boolean | undefined
+  return (chunk) => {
+    let isChunkInUse = false
+    frames.add(chunk)
+    for (let body = frames.next(); body !== undefined; body = frames.next()) {
+      isDirect ??= readHello(body) !== undefined
+      const message = isDirect && body !== 'refused' ? body : decodeLocal(body)
+      frames.bytesMax = isDirect ? DIRECT_FRAME_BYTES_MAX : FRAME_BYTES_MAX
+      onMessage(message)
+      // The owner has copied the bytes of appends. Leaving them to the garbage collector would halve their rate.
+      const isCopied = isDirect || (Array.isArray(message) && message[0] === 'call' && message[2] === 'append')
+      const { buffer } = body as Buffer
+      if (buffer === chunk.buffer) isChunkInUse ||= !isCopied
+      else if (isCopied) freeOwnBytes(new Uint8Array(buffer))
+    }
+    if (!isChunkInUse) freeOwnBytes(chunk)
   }
-  if (!isChunkInUse) freeOwnBytes(chunk)
 }
 
 const scheduler = { soon: (action: () => void): void => void setImmediate(action) }
@@ -299,15 +282,16 @@ function channelOf(socket: net.Socket): Channel {
   return {
     send(message) {
       if (!socket.writable) return
+      if (message instanceof Uint8Array) return writeFrame(socket, message)
       writeLocal(socket, message)
       writes.gather()
     },
     listen(onMessage, onEnd) {
-      const frames = new FrameReader(GREETING_BYTES_MAX)
+      const receive = receiver((message) => socket.destroyed || onMessage(message))
       socket.once('close', onEnd)
       socket.on('data', (chunk) => {
         try {
-          receive(frames, chunk, (message) => socket.destroyed || onMessage(message))
+          receive(chunk)
         } catch {
           socket.destroy()
         }

@@ -3,6 +3,7 @@
 
 import path from 'node:path'
 import type { OpenOptions, Walrus, WalrusEvent } from '@walrus-log/actors'
+import type { DirectChannel } from '@walrus-log/actors/internal/log/direct/frames.js'
 import { SharedHost } from '@walrus-log/actors/internal/log/host/shared-host.js'
 import { ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import { checkOpenOptions } from '@walrus-log/actors/internal/walrus/open-options.js'
@@ -38,6 +39,8 @@ export interface Sharer {
   readonly log: ForwardedLog
   readonly events: WalrusEvent[]
   ailment: Ailment | undefined
+  /** Its end of its latest direct connection. */
+  direct: Channel | undefined
 }
 
 export class OneHost {
@@ -51,6 +54,8 @@ export class OneHost {
   isOpening = false
   /** Whether the owner has begun to close the files. */
   isClosing = false
+  /** Whether main threads fail to connect. */
+  refusesDirect = false
   /** Receives the events of all processes. */
   onEvent: (event: WalrusEvent, sharer: Sharer) => void = () => {}
   readonly stores: SimulatedStores
@@ -123,6 +128,10 @@ export class OneHost {
       main.post(() =>
         resolve(
           host.join().then(() => {
+            host.connectDirectly(log.client, async () => {
+              if (!this.refusesDirect) sharer.direct = await this.#connect(sharer, main, false)
+              return this.refusesDirect ? undefined : (sharer.direct as DirectChannel | undefined)
+            })
             host.beginReading(undefined)
             return run(log.walrus(onEvent), sharer)
           }),
@@ -151,6 +160,19 @@ export class OneHost {
         for (const action of thread.postponed.splice(0)) thread.machine.after(0, action)
       }
     }
+  }
+
+  async #connect(sharer: Sharer, thread: Thread, knocks: boolean): Promise<Channel | undefined> {
+    await new Promise<void>((resolve) => thread.post(resolve))
+    if (sharer.ailment === 'EMFILE') throw systemError('EMFILE', DIRECTORY)
+    const listener = this.#listener
+    if (listener === undefined) return undefined
+    listener.hasKnocked ||= knocks
+    const [client, server] = socketPair(this.#random, thread, listener.thread)
+    listener.thread.post(() =>
+      this.#listener === listener && this.owner?.ailment !== 'EMFILE' ? listener.accept(server) : server.close(),
+    )
+    return client
   }
 
   #machineOf(sharer: Sharer, thread: Thread, options: ReturnType<typeof checkOpenOptions>): SharedMachine {
@@ -198,18 +220,7 @@ export class OneHost {
           this.#listener = undefined
         })
       },
-      connect: async (knocks) => {
-        await soon()
-        takeDescriptor()
-        const listener = this.#listener
-        if (listener === undefined) return undefined
-        listener.hasKnocked ||= knocks
-        const [client, server] = socketPair(this.#random, thread, listener.thread)
-        listener.thread.post(() =>
-          this.#listener === listener && this.owner?.ailment !== 'EMFILE' ? listener.accept(server) : server.close(),
-        )
-        return client
-      },
+      connect: (knocks) => this.#connect(sharer, thread, knocks),
       register: () => {
         if (!this.#consumers.has(id)) untilEnd(() => this.#consumers.delete(id))
         this.#consumers.add(id)

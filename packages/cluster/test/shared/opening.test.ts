@@ -150,7 +150,9 @@ test('the owner agrees on a version, refuses what it does not know, and keeps se
   expect(await exchange(directory, [{ ...greeting, versions: [98, 99] }])).toEqual([{ versions: VERSIONS, pid }])
   expect(await exchange(directory, ['hello'])).toEqual([{ versions: VERSIONS, pid }])
   expect(await exchange(directory, [{ ...greeting, process: 'x'.repeat(GREETING_BYTES_MAX) }])).toEqual([])
-  expect(await exchange(directory, [greeting, { not: 'a call' }])).toEqual([{ version: VERSIONS[1], pid }])
+  expect(await exchange(directory, [greeting, { not: 'a call' }])).toEqual([
+    { version: VERSIONS[1], pid, key: expect.any(Number) },
+  ])
   const key = { topic: 't', createdMs: topic.config.createdMs, partition: 0 }
   const calls = [
     ['call', 1, 'constructor', []],

@@ -44,8 +44,8 @@ describe.each(STARTS)('%s from the end', (_, begin) => {
     vi.spyOn(ForwardingHost.prototype, 'ends').mockImplementationOnce(function (this: ForwardingHost, ...args) {
       return pause(sharer.main, 500).then(() => ends.apply(this, args))
     })
-    vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch) {
-      return append.call(this, batch).finally(() => pause(owner.sharer.forwarder, lateMs))
+    vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch, settle, fail) {
+      append.call(this, batch, (outcome) => owner.sharer.forwarder.machine.after(lateMs, () => settle(outcome)), fail)
     })
     const { values } = await run(() => {
       const batches = begin(orders)

@@ -31,9 +31,11 @@ import { type LaneProducer, PartitionLane } from '../lanes/partition-lane.js'
 import { WindowStore } from '../pool/window-store.js'
 import { closedError, readOnlyError } from '../shared/errors.js'
 import { type Machine, randomId, thisMachine } from '../shared/machine.js'
+import { SharedPartition } from '../shared/shared-partition.js'
 import type { ControlCalls } from './calls.js'
 import { LanePool } from './lane-pool.js'
 import type { PartitionPlace } from './place.js'
+import { type Following, shortcutOf } from './shortcut.js'
 
 /** The part of a producer that the log needs in order to flush and close it. */
 export interface OpenProducer {
@@ -154,11 +156,25 @@ export class LogClient {
     return this.isReadOnly || this.isForwarded
   }
 
-  /** For a remote log: makes the forwarding thread track the partition's end while the partition has waiters. */
-  follow({ writer, slot }: PartitionPlace): void {
+  /** For a remote log: tracks the partition's end for one of its waiters. See `Shortcut.follow`. */
+  follow(place: PartitionPlace, wake: () => void): Following {
+    return shortcutOf(this.memory)?.follow(place, wake) ?? this.followByForwarder(place)
+  }
+
+  followByForwarder({ writer, slot }: PartitionPlace): Following {
     const { words } = this.memory
-    setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, slot)
-    ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
+    const shared = new SharedPartition(this.memory, slot)
+    let denials = -1
+    // The forwarding thread stops when access is denied. It may have been granted since.
+    const renew = (): void => {
+      if (denials === shared.denials) return
+      denials = shared.denials
+      setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, slot)
+      ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
+    }
+    shared.countFollower(1)
+    renew()
+    return { renew, close: () => shared.countFollower(-1) }
   }
 
   /** Throws `CLOSED`, or `READ_ONLY` if the log is read-only. */
@@ -178,7 +194,8 @@ export class LogClient {
     const owner = { writer: place.writer, slot: place.slot, client: this.client, producerId: producer.producerId }
     const lane = claimLaneSlot(memory, owner)
     const { partition, writer } = place
-    return new PartitionLane(memory, lane, { partition, writer, inline: this.inline, ...producer, onRefused })
+    const [inline, direct] = [this.inline, shortcutOf(memory)]
+    return new PartitionLane(memory, lane, { partition, writer, inline, direct, ...producer, onRefused })
   }
 
   /** Releases a lane whose batches are all settled. */

@@ -13,7 +13,7 @@ import {
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
-import { HEADER_END_MARKS_AT, LANE_LOSSES_AT, laneAt } from '../../runtime/memory/layout.js'
+import { HEADER_END_MARKS_AT } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { encodeDenial, encodeOwnerTimeout, encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
 import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
@@ -23,6 +23,8 @@ import type { Machine } from '../shared/machine.js'
 import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
 import { CHECKED } from './loss-watch.js'
 import { isSince } from './marked-appends.js'
+import type { Doubt } from './messages.js'
+import { assumedLosses } from './remote-lane.js'
 
 /** The limit on bytes in flight per lane. Any more would only queue up at the node. */
 const BYTES_MAX = 4 * 1024 * 1024
@@ -33,7 +35,7 @@ const RETRY_MS_MAX = 160
 const LAST_ANSWER_MS = 200
 
 /** The leader assigns the real values. These placeholders make the header valid until then. */
-const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
+export const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
 
 const DIVERGED = encodeRefusal('diverged')
 /** Ends an attempt whose check has failed. Nothing was sent, and the next attempt follows after a backoff. */
@@ -48,12 +50,7 @@ interface SentBatch {
   outcome: number | undefined
 }
 
-/** A batch that has been sent at least once. */
-interface Doubt {
-  /** The attempts that may have stored it. */
-  attempts: number
-  /** The latest `EndMark` when it was first sent. */
-  mark: number
+interface AwaitedDoubt extends Doubt {
   onSettled?: (() => void)[]
 }
 
@@ -67,8 +64,8 @@ export interface ForwardedLaneOptions {
   place: DistantPartition
   denials: SharedDenials
   machine: Pick<Machine, 'nowMs' | 'after'>
-  /** True if a forwarding thread that died may already have sent the batches in the lane. */
-  isResumed: boolean
+  /** `'all'` if a forwarding thread that died may have sent the batches in the lane, or else those that the main thread has sent. */
+  inherited: 'all' | { doubts: Doubt[]; silentMs: number } | undefined
   /** All records below this offset are acknowledged. Called before any producer is notified. */
   onAcknowledged: (offset: number) => void
   /** Called with a batch's offset, and the latest `EndMark` when it was first sent. */
@@ -101,7 +98,7 @@ export class ForwardedLane {
   #isPausing = false
   /** Set during the pause before a resend. */
   #backoff: Timer | undefined
-  #doubts: Doubt[] = []
+  #doubts: AwaitedDoubt[] = []
   /** The timeout of the batch at the head of the lane. */
   readonly #limit: TimeLimit
   #isCheckScheduled = false
@@ -109,11 +106,14 @@ export class ForwardedLane {
   constructor(options: ForwardedLaneOptions) {
     this.#options = options
     this.lane = options.lane
-    this.#limit = new TimeLimit(options.destination.timeoutMs, options.machine.nowMs())
+    const { destination, machine, inherited } = options
+    const returned = inherited === 'all' ? undefined : inherited
+    this.#limit = new TimeLimit(destination.timeoutMs, machine.nowMs() - (returned?.silentMs ?? 0))
     this.#ahead = this.#fromHead()
+    if (returned !== undefined) this.#doubts = returned.doubts
+    if (inherited !== 'all') return
     // Settle any batches that a previous forwarding thread released but did not settle before it died.
     this.lane.settleAll()
-    if (!options.isResumed) return
     const left = this.#fromHead()
     for (left.refresh(); left.next() >= 0; ) this.#doubts.push({ attempts: 1, mark: 0 })
   }
@@ -151,9 +151,8 @@ export class ForwardedLane {
     }
   }
 
-  /** The count of losses on which the lane's batches depend, or -1 if they survive a loss. */
   get #assumedLosses(): number {
-    return this.#options.memory.words[laneAt(this.lane.lane) + LANE_LOSSES_AT] - 1
+    return assumedLosses(this.#options.memory, this.lane.lane)
   }
 
   get #hasDiverged(): boolean {
@@ -307,10 +306,12 @@ export class ForwardedLane {
   #failAll(inDoubt: number, notStored: number): void {
     // A batch cannot be stored unless the previous one is, so the first batch that is definitely not stored rules out all later ones.
     const certain = this.#doubts.findIndex(({ attempts }) => attempts === 0)
-    this.lane.poll()
-    for (let count = certain === -1 ? this.#doubts.length : certain; count > 0; count--) this.#takeFirst(inDoubt)
-    this.lane.release()
-    this.lane.settleAll()
+    // The producer may borrow an empty lane at any moment.
+    if (this.lane.poll()) {
+      for (let count = certain === -1 ? this.#doubts.length : certain; count > 0; count--) this.#takeFirst(inDoubt)
+      this.lane.release()
+      this.lane.settleAll()
+    }
     this.refuseAll(notStored)
     this.#options.onIdle()
   }
@@ -331,6 +332,6 @@ export class ForwardedLane {
   }
 }
 
-function settled(doubt: Doubt | undefined): void {
+function settled(doubt: AwaitedDoubt | undefined): void {
   if (doubt?.onSettled !== undefined) for (const resolve of doubt.onSettled) resolve()
 }

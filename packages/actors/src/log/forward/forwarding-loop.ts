@@ -14,21 +14,14 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { EventedDoorbell } from '../../runtime/lanes/doorbell.js'
-import {
-  LANE_OPEN,
-  LANE_STATE_AT,
-  laneAt,
-  WRITER_ATTENTION_AT,
-  WRITER_DOORBELL_AT,
-  writerAt,
-} from '../../runtime/memory/layout.js'
+import { WRITER_ATTENTION_AT, WRITER_DOORBELL_AT, writerAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SlotBits, setBit } from '../../runtime/memory/slot-bits.js'
 import type { EndMark, FetchRequest } from '../client/calls.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
-import { finishMove, WriterLane } from '../lanes/writer-lane.js'
+import { finishMove } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/tasks.js'
 import { BlockedThreads } from '../shared/blocked-threads.js'
 import type {
@@ -47,12 +40,13 @@ import { SharedDenials } from '../shared/shared-denials.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
-import { ForwardedLane } from './forwarded-lane.js'
+import { ForwardedLane, type ForwardedLaneOptions } from './forwarded-lane.js'
 import { GrowthWatch, type WatchedTopic } from './growth-watch.js'
 import { type CheckedTopic, LossWatch } from './loss-watch.js'
 import { MarkedAppends } from './marked-appends.js'
-import type { ForwardedPartition, ForwardingCalls } from './messages.js'
+import type { ForwardedPartition, ForwardingCalls, ReturnedLanes } from './messages.js'
 import { OversizedBatchCache } from './oversized-batch-cache.js'
+import { RemoteLane } from './remote-lane.js'
 import { ANSWERS_MAX, TailCache } from './tail-cache.js'
 
 export interface ForwardingLoopOptions {
@@ -95,7 +89,7 @@ const ANSWER_MS = 50
  * Replaces the segment writer for a remote log. It takes the producers' batches from the same lanes and sends them to the `Destination`, to
  * which it also relays the host's calls. It runs in the forwarding thread's event loop, and only that thread may use it.
  *
- * Invariant: only this class moves the acknowledged point of the partitions in `#partitions`. Only `#losses` moves it backwards.
+ * Invariant: only this class calls `moveDurable` for the partitions in `#partitions`. Only `#losses` moves that point backwards.
  */
 export class ForwardingLoop {
   readonly #options: ForwardingLoopOptions
@@ -110,8 +104,8 @@ export class ForwardingLoop {
   readonly #blocked: BlockedThreads
   readonly #partitions = new Map<number, OpenPartition>()
   readonly #lanes = new Map<number, ForwardedLane>()
-  /** Lanes inherited from a forwarding thread that died. */
-  readonly #resumed = new Set<number>()
+  /** The lanes that another thread has served until now. */
+  readonly #inherited = new Map<number, ForwardedLaneOptions['inherited']>()
   /** Wakes `#stop` when a lane has become empty. */
   #onIdle: (() => void) | undefined
   #isClosed = false
@@ -184,6 +178,7 @@ export class ForwardingLoop {
     clusterState: () => this.#options.destination.clusterState?.(),
     backupTask: () => this.#options.destination.backupTask(),
     shortenCursors: (isLong) => this.#options.destination.shortenCursors(isLong),
+    takeBack: (returned) => this.#takeBack(returned),
     shared: (name, args) => (this.#options.destination.shared![name] as (...args: unknown[]) => unknown)(...args),
   }
 
@@ -199,7 +194,7 @@ export class ForwardingLoop {
     }
     for (const lane of openLanes(memory, writer)) {
       this.#ready.set(lane)
-      if (resume.length > 0) this.#resumed.add(lane)
+      if (resume.length > 0) this.#inherited.set(lane, 'all')
     }
     this.#bell.listen({ poll: this.#poll })
   }
@@ -248,10 +243,10 @@ export class ForwardingLoop {
     const known = this.#lanes.get(id)
     if (known?.lane.isAlive) return this.#send(known)
     const { memory, largeBatches, destination, machine } = this.#options
-    // The lane is closed. Its next incarnation sets the ready bit again.
-    if (Atomics.load(memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return
-    const lane = new WriterLane(memory, id, largeBatches)
-    if (!lane.isConsistent) return
+    const inherited = this.#inherited.get(id)
+    this.#inherited.delete(id)
+    const lane = RemoteLane.open(memory, id, largeBatches)
+    if (lane === undefined) return
     const partition = this.#partitions.get(lane.slot)
     if (partition === undefined) return lane.refuseAll(encodeRefusal('deleted'))
     const forwarded = new ForwardedLane({
@@ -261,8 +256,9 @@ export class ForwardingLoop {
       place: partition.place,
       denials: this.#denials,
       machine,
-      isResumed: this.#resumed.delete(id),
+      inherited,
       onAcknowledged: (offset) => {
+        this.#losses.allowDirect(partition.checked, partition.shared)
         this.#acknowledged(partition, offset)
         // Check whether the topic has grown. The request returns at once, because it waits for offset 0, which has already been written.
         if (!partition.place.isFixed && this.#growth.claimCheck(partition.topic))
@@ -276,6 +272,17 @@ export class ForwardingLoop {
     })
     this.#lanes.set(id, forwarded)
     this.#send(forwarded)
+  }
+
+  #takeBack({ lanes, silentMs, isDisconnected }: ReturnedLanes): void {
+    const { memory, destination } = this.#options
+    if (isDisconnected) destination.shared!.endDirect()
+    for (const { lane, turn, doubts } of lanes) {
+      // A restarted thread gets this call again.
+      if (!RemoteLane.endTurn(memory, lane, turn)) continue
+      this.#inherited.set(lane, { doubts, silentMs })
+      this.#takeLane(lane)
+    }
   }
 
   /** For writes that use no lane. Asks a partition that is being written, at most once a second for each topic. */
@@ -314,6 +321,7 @@ export class ForwardingLoop {
       if (!isChecked || shared.losses !== losses) return await this.#ends(partition)
       if (ends.divergences !== undefined) this.#losses.observe(place, ends.divergences)
       this.#growth.observe(topic, ends.partitions)
+      this.#losses.allowDirect(checked, shared)
       return ends
     } catch (error) {
       if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
@@ -417,7 +425,7 @@ export class ForwardingLoop {
     let from = shared.durableOffset
     while (
       partition.followedAt === followedAt &&
-      shared.hasWaiters &&
+      shared.hasFollowers &&
       !shared.isDeleted &&
       !this.#isClosed &&
       this.#partitions.get(place.slot) === partition

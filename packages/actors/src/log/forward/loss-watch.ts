@@ -102,6 +102,16 @@ export class LossWatch {
     if (topic === undefined || topic.isConsumed) return
     topic.isConsumed = true
     this.#commitsAt = undefined
+    for (const { topic, places } of this.#topics.values())
+      if (topic === CURSOR_TOPIC && places.length > 0) new SharedPartition(this.#memory, places[0].slot).directKey = 0
+  }
+
+  /** Lets the main thread use a partition directly, if no check is outstanding. Call it after an answer about that partition. */
+  allowDirect(topic: CheckedTopic, shared: SharedPartition): void {
+    const key = this.#destination.directKey?.()
+    if (key === undefined) return
+    if (topic.topic === CURSOR_TOPIC ? this.#isConnectedBy(this.#commitsAt) : this.isChecked(topic))
+      shared.directKey = key
   }
 
   /** The cursor log has no history. */

@@ -24,6 +24,29 @@ export interface TopicGrowth {
   partitions: number
 }
 
+/** A batch that has been sent at least once. */
+export interface Doubt {
+  /** The attempts that may have stored it. */
+  attempts: number
+  /** The latest `EndMark` when it was first sent. */
+  mark: number
+}
+
+/** A lane that the main thread has stopped serving, with unsettled batches. `doubts` are those at its head. */
+export interface ReturnedLane {
+  lane: number
+  turn: number
+  doubts: Doubt[]
+}
+
+export interface ReturnedLanes {
+  lanes: ReturnedLane[]
+  /** How long the owner has not answered. */
+  silentMs: number
+  /** Set if the owner may not have read all of the direct connection. */
+  isDisconnected: boolean
+}
+
 /** The host's calls to the forwarding thread, in addition to `WriterCalls`. */
 export interface ForwardingCalls
   extends Pick<
@@ -63,6 +86,7 @@ export interface ForwardingCalls
   sizeOf(slot: number): PartitionSize
   purged(slot: number): number
   cleaned(slot: number): number
+  takeBack(returned: ReturnedLanes): void
   shared(name: keyof SharedCalls, args: unknown[]): unknown
 }
 

@@ -7,6 +7,7 @@ import {
   maxOf,
   type PartitionSize,
   type Remote,
+  remoteOf,
   systemErrorCode,
   type TopicConfig,
   type TopicRequest,
@@ -123,9 +124,16 @@ export class ForwardingHost implements LogHost {
         return start(data)
       },
       machine,
-      onEvent: this.#onEvent,
+      onEvent: (event) => {
+        if (event.type === 'writer-ended') this.onForwarderEnded()
+        this.#onEvent(event)
+      },
     })
-    this.#calls = this.#writer.asking<ForwardingCalls>()
+    const calls = this.#writer.asking<ForwardingCalls>()
+    this.#calls = remoteOf<ForwardingCalls>((name, args) => {
+      this.beforeCall(name)
+      return Reflect.apply(calls[name], undefined, args)
+    })
   }
 
   /** Creates the group client, which uses the log as an ordinary client. */
@@ -159,6 +167,14 @@ export class ForwardingHost implements LogHost {
 
   /** Called when a topic has been opened, altered or given partitions. */
   protected onConfigured(_place: TopicPlace): void {}
+
+  protected onForwarderEnded(): void {}
+
+  protected beforeCall(_name: keyof ForwardingCalls): void {}
+
+  protected placeOf(topic: string): TopicPlace | undefined {
+    return this.#topics.get(topic)
+  }
 
   protected sizeOf({ slot }: PartitionPlace, _acknowledged: Point): Promise<PartitionSize> {
     return this.#calls.sizeOf(slot)

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync, promises as files } from 'node:fs'
 import path from 'node:path'
-import { BroadcastChannel } from 'node:worker_threads'
+import { BroadcastChannel, isMainThread } from 'node:worker_threads'
 import {
   answerCall,
   type CallMessage,
@@ -15,12 +15,14 @@ import {
   type Remote,
   remoteOf,
   requireNoNodeFolder,
+  SHARED_FOLDER,
   shareDirectory,
   TIMER_MS_MAX,
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
 import { notifyUser } from '../../runtime/async-context.js'
+import { loadPart } from '../../runtime/load-part.js'
 import {
   FORWARDED_TO_OWNER,
   HEADER_FORWARDED_AT,
@@ -29,9 +31,14 @@ import {
   STORE_OPEN,
 } from '../../runtime/memory/layout.js'
 import { type Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
+import type { EndMark } from '../client/calls.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
+import { setShortcut } from '../client/shortcut.js'
+import { type ConnectDirectly, DirectLink, type Forwarder } from '../direct/direct-link.js'
+import type { DirectChannel } from '../direct/frames.js'
 import { ForwardingThread } from '../forward/forwarding-thread.js'
+import type { ForwardingCalls } from '../forward/messages.js'
 import { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { LogEvent } from '../shared/events.js'
@@ -52,7 +59,21 @@ import { sizeByFiles } from './topic-stats.js'
 
 /** The relative paths of the destination's module: inside `walrus-log`, and in a sibling package. */
 const DESTINATIONS = ['../../../cluster/shared/destination.js', '../../../../cluster/dist/shared/destination.js']
+/** Beside that module. */
+const SOCKET_MODULE = 'local-socket.js'
 const TIMEOUT_MS_DEFAULT = 30_000
+/** The calls whose effect can depend on the appends before them. */
+const CHANGES: readonly (keyof ForwardingCalls)[] = [
+  'openTopic',
+  'alterTopic',
+  'deleteTopic',
+  'trim',
+  'openProducer',
+  'schedule',
+  'transact',
+  'changeGroup',
+  'leave',
+]
 
 const timeoutMsOf = ({ shared }: FilledLogOptions): number =>
   (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT
@@ -93,7 +114,10 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
     host.begin(client)
     openClient(memory, client.client)
     answerAttachedThreads(client, host)
-    requireSameStore(await host.join(), given)
+    // Other threads may block while they wait for an acknowledgement, and could then not read it.
+    const [state, connect] = await Promise.all([host.join(), isMainThread && loadConnect(module, directory)])
+    requireSameStore(state, given)
+    if (connect) host.connectDirectly(client, connect)
     // This store only reads offloaded segments.
     if (given.store !== undefined) store = await openStore(location)
     host.beginReading(store?.fileSystem ?? given.fileSystem)
@@ -104,6 +128,12 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
     await release().catch(() => {})
     throw error
   }
+}
+
+async function loadConnect(destination: string, directory: string): Promise<ConnectDirectly> {
+  const module = new URL(SOCKET_MODULE, destination).href
+  const socket: { connectDirectly(folder: string): Promise<DirectChannel> } = await loadPart(() => import(module))
+  return () => socket.connectDirectly(path.join(directory, SHARED_FOLDER))
 }
 
 const refused = (message: string, field = 'shared'): WalrusError =>
@@ -164,6 +194,7 @@ export class SharedHost extends ForwardingHost {
   #state: OwnerState | undefined
   /** Set by `beginReading`, before any topic is opened. */
   #pool: ReaderPool | undefined
+  #direct: DirectLink | undefined
   /** The second wait covers the records that were still being sent during the first. */
   #exitWaitsLeft = 2
 
@@ -189,6 +220,41 @@ export class SharedHost extends ForwardingHost {
     return state
   }
 
+  /** Call after `join`, before any topic is opened. */
+  connectDirectly(client: LogClient, connect: ConnectDirectly): void {
+    const calls = this.calls(false)
+    // These calls fail only if the forwarding thread has ended for good. The host then refuses all batches.
+    const forwarder: Forwarder = {
+      takeBack: (returned) => void calls.takeBack(returned).catch(() => {}),
+      sentDirectly: (frames) => void this.#background.sentDirectly(frames).catch(() => {}),
+      refresh: (slot) => calls.refresh([slot]),
+    }
+    this.#direct = new DirectLink(client, connect, forwarder, timeoutMsOf(this.#options))
+    this.#direct.offer(this.#state!.key ?? 0)
+    setShortcut(this.memory, this.#direct)
+  }
+
+  protected override onForwarderEnded(): void {
+    this.#direct?.offer(0)
+  }
+
+  protected override beforeCall(name: keyof ForwardingCalls): void {
+    if (CHANGES.includes(name)) this.#direct?.beforeCall()
+  }
+
+  override async ends(topic: string, partition?: number, mark?: EndMark): Promise<number[]> {
+    const direct = this.#direct
+    if (direct === undefined || !mark) return super.ends(topic, partition, mark)
+    for (;;) {
+      const { returns } = direct
+      const all = this.placeOf(topic)?.partitions ?? []
+      const isOne = partition !== undefined && partition < all.length
+      const nexts = await direct.before(mark, isOne ? [all[partition]] : all, await super.ends(topic, partition, mark))
+      // Otherwise neither thread may have counted a batch that has changed hands.
+      if (direct.returns === returns) return nexts
+    }
+  }
+
   beginReading(fileSystem: string | undefined): void {
     this.#pool = new ReaderPool(this.directory, fileSystem)
   }
@@ -206,6 +272,7 @@ export class SharedHost extends ForwardingHost {
     if (state === undefined) return
     const before = this.#state ?? state
     this.#state = state
+    this.#direct?.offer(state.key ?? 0)
     if (state.term !== before.term)
       this.#emit({ type: 'owner-changed', pid: state.pid, isThisProcess: state.handle !== undefined })
     for (const onState of this.#wanting) onState(state)
@@ -240,7 +307,9 @@ export class SharedHost extends ForwardingHost {
     return { directory, skip: this.#options.recovery === 'skip', createdMs }
   }
 
-  protected override onConfigured({ config, partitions }: TopicPlace): void {
+  protected override onConfigured(place: TopicPlace): void {
+    const { config, partitions } = place
+    this.#direct?.know(place)
     for (const { slot, writer } of partitions)
       new SharedPartition(this.memory, slot).setAwaitsStore(config.durability === 'store' ? writer : undefined)
   }
@@ -286,6 +355,9 @@ export class SharedHost extends ForwardingHost {
   override async close(): Promise<void> {
     for (const onState of [...this.#wanting]) onState(undefined)
     this.#wanting.clear()
+    this.#direct?.offer(0)
+    this.#direct = undefined
+    setShortcut(this.memory, undefined)
     try {
       await super.close()
     } finally {

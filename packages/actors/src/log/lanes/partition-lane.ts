@@ -54,6 +54,9 @@ const STAGED_VALUE_BYTES_MAX = 4096
 let stagingLane: PartitionLane | undefined
 const { isUint8Array } = types
 
+/** The size with which `DirectSender` is told of a batch that is not in its lane. */
+const IN_OTHER_MEMORY = Number.POSITIVE_INFINITY
+
 export const FULL = -1
 export const TOO_LARGE = -2
 export const CLOSED = -3
@@ -67,6 +70,12 @@ export interface LaneProducer {
   sequenceNext: number
   /** The minimum durability of every batch: the topic's setting, as known to the producer. */
   level: number
+}
+
+/** Sends a thread's batches from that thread, instead of the forwarding thread. */
+export interface DirectSender {
+  /** Call before publishing a batch. If this returns true, the batch is sent soon, and the writer must not be notified. */
+  serves(lane: number, batchBytes: number): boolean
 }
 
 /** The fields shared by all records of a batch that is sent as a unit. */
@@ -134,6 +143,7 @@ export class PartitionLane {
   readonly #writer: LaneWriter
   readonly #writerAt: number
   readonly #inline: InlineTurns | undefined
+  readonly #direct: DirectSender | undefined
   /**
    * Whether the writer is a separate thread that writes files. False for a forwarding thread, where publishing early does not pay: it only
    * seems idle while it waits for its sockets, and each batch costs it a round trip.
@@ -162,6 +172,7 @@ export class PartitionLane {
       writer: number
       /** Set if this thread is the writer. */
       inline?: InlineTurns | undefined
+      direct?: DirectSender | undefined
       onRefused: OnRefused
     } & LaneProducer,
   ) {
@@ -173,6 +184,7 @@ export class PartitionLane {
     this.#writer = new LaneWriter(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.#writerAt = writerAt(options.writer)
     this.#inline = options.inline
+    this.#direct = options.direct
     this.#hasWriterThread = options.inline === undefined && words[HEADER_FORWARDED_AT] === 0
     this.#batchBytes = Math.min(BATCH_PUBLISH_BYTES, this.#writer.entryBytesMax)
     this.#properties = {
@@ -424,7 +436,7 @@ export class PartitionLane {
     // The batch is empty if its first record was rejected. The next batch reuses its space, with a new timestamp.
     if (this.recordCount === 0) return
     this.#close(this.region, at, this.next, this.recordCount)
-    this.#send(this.next, this.recordCount)
+    this.#send(this.next, this.recordCount, this.next - at)
     this.recordCount = 0
   }
 
@@ -485,7 +497,7 @@ export class PartitionLane {
     this.lastBatch = this.#inFlight.published
     this.lastIndex = 0
     this.#lastDeltaMs = 0
-    this.#send(at + BATCH_HEADER_BYTES, values.length)
+    this.#send(at + BATCH_HEADER_BYTES, values.length, IN_OTHER_MEMORY)
     return true
   }
 
@@ -513,7 +525,7 @@ export class PartitionLane {
     if (isLarge) this.#large.handOver(region, batchAt)
     if (isLarge) writeReference(this.region, at, batchAt, length)
     this.lastBatch = this.#inFlight.published
-    this.#send(at + entryBytes, recordCount)
+    this.#send(at + entryBytes, recordCount, isLarge ? IN_OTHER_MEMORY : length)
     return true
   }
 
@@ -529,10 +541,11 @@ export class PartitionLane {
     closeBatch(region, at, end, this.#properties)
   }
 
-  #send(end: number, recordCount: number): void {
+  #send(end: number, recordCount: number, batchBytes: number): void {
+    const isDirect = this.#direct?.serves(this.lane, batchBytes)
     this.#inFlight.add(recordCount)
     this.#writer.publish(end)
-    this.#notifyWriter()
+    if (isDirect !== true) this.#notifyWriter()
   }
 
   #notifyWriter(): void {

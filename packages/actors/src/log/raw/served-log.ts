@@ -19,6 +19,7 @@ import {
 import { clearInterval, setInterval } from '../../runtime/timers.js'
 import { RawAppender } from '../append/raw-appender.js'
 import type { TopicPlace } from '../client/place.js'
+import type { DirectChannel } from '../direct/frames.js'
 import type { CoordinatorParts } from '../groups/coordinator/group-service.js'
 import type { Host } from '../host/host.js'
 import { hostLog } from '../host/hosting.js'
@@ -33,14 +34,16 @@ import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from 
 import type { Mirroring, OwnerState, SharedLogData } from '../shared/sharing.js'
 import { EarlyThreads } from '../shared/thread-entries.js'
 import type { TransactionReply, TransactionRequest } from '../shared/transactions.js'
+import { type DirectOwner, DirectSession } from './direct-session.js'
 import type { RawServices } from './raw-partition.js'
 import { RawReader } from './raw-reader.js'
 import { type ServedAppend, type ServedBatch, ServedTopic } from './served-topic.js'
 
 export { canLoadParts } from '../../runtime/load-part.js'
+export { readHello } from '../direct/frames.js'
 export { decodeRefusal } from '../lanes/outcome.js'
 export { STORE_FENCED } from './served-topic.js'
-export type { CoordinatorParts, ServedAppend, ServedBatch }
+export type { CoordinatorParts, DirectSession, ServedAppend, ServedBatch }
 
 /** A later topic with the same name has a different `createdMs`. */
 export type TopicKey = Pick<DistantPartition, 'topic' | 'createdMs'>
@@ -77,6 +80,7 @@ export interface OwnedLog {
   state(): Pick<OwnerState, 'storeUrl' | 'isFenced' | 'stats' | 'handle'>
   /** Opens the topic. Without `createdMs`, any topic of that name will do. */
   configOf(topic: string, createdMs?: number): Promise<TopicConfig>
+  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>): DirectSession
   /** Whether the cursor log exists. */
   hasCursors(): Promise<boolean>
   coordinatorParts(): Promise<CoordinatorParts>
@@ -119,7 +123,12 @@ export class ServedLog implements OwnedLog {
     this.#topics = topics
     const [appender, reader] = [new RawAppender(client), new RawReader(client, fs, this.#host.fileSystem)]
     this.#services = { client, appender, reader, onUse: () => {} }
-    this.#sweep = setInterval(() => [appender.sweep(), reader.sweep(), this.#reported.clear()], SWEEP_MS).unref()
+    this.#sweep = setInterval(() => {
+      appender.sweep()
+      reader.sweep()
+      this.#reported.clear()
+      for (const topic of topics.values()) topic.advanceTails()
+    }, SWEEP_MS).unref()
     this.#host.groups.sharedMembers = (name) => hooks.members(name, topics.get(name.topic)?.place?.config.createdMs)
   }
 
@@ -130,7 +139,10 @@ export class ServedLog implements OwnedLog {
     requireMirroring(mirroring, options)
     const topics = new Map<string, ServedTopic>()
     const onTopicChanged = (topic: string): void => {
-      if (topics.get(topic)?.isDeleted) topics.delete(topic)
+      if (topics.get(topic)?.isDeleted) {
+        topics.get(topic)!.endTails()
+        topics.delete(topic)
+      }
       hooks.onTopicChanged(topic)
     }
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
@@ -166,7 +178,9 @@ export class ServedLog implements OwnedLog {
     openProducer: async (key, name, partition) =>
       this.#host.openProducer({ ...(await this.#topic(key)).slot, name, partition }),
     append: ({ topic, createdMs, partition }, isFirst, isResent, batch) =>
-      this.#served(topic).append({ createdMs, partition, isFirst, isResent, batch }),
+      new Promise((resolve, reject) =>
+        this.#served(topic).append({ createdMs, partition, isFirst, isResent, batch }, resolve, reject),
+      ),
     schedule: (request) => this.#host.schedule(request),
     scheduledCount: async (key) => (await this.#host.beginStats((await this.#topic(key)).place!)) ?? null,
     scheduledRecords: (query) => this.#host.scheduledRecords(query),
@@ -197,6 +211,14 @@ export class ServedLog implements OwnedLog {
     return (await this.#topic({ topic, createdMs })).place!.config
   }
 
+  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>): DirectSession {
+    return new DirectSession(
+      { served: (name) => this.#served(name), opened: (key) => this.#topic(key) },
+      owner,
+      channel,
+    )
+  }
+
   hasCursors(): Promise<boolean> {
     return this.#host.settingsOf(CURSOR_TOPIC).then(
       () => true,
@@ -225,6 +247,7 @@ export class ServedLog implements OwnedLog {
   #served(name: string): ServedTopic {
     let topic = this.#topics.get(name)
     if (topic !== undefined && !topic.isDeleted) return topic
+    topic?.endTails()
     topic = new ServedTopic(name, this.#services, this.#placeOf(name), {
       isClosing: () => this.#isClosing,
       prepare: (place) => this.#host.recoverForeignProducers(place),
@@ -251,6 +274,7 @@ export class ServedLog implements OwnedLog {
     const host = this.#host
     clearInterval(this.#sweep)
     this.#isClosing = true
+    for (const topic of this.#topics.values()) topic.endTails()
     if (!isLast) host.beginHandover()
     host.beginClosing()
     await this.#services.appender.close()

@@ -31,10 +31,11 @@ import {
 } from '../lanes/outcome.js'
 import type { ForeignProducer } from '../lanes/partition-lane.js'
 import type { PartitionEnds } from '../shared/destination.js'
-import { deletedTopicError } from '../shared/errors.js'
+import { closedError, deletedTopicError } from '../shared/errors.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import { OriginalBatches } from './original-batches.js'
 import { RawPartition, type RawServices } from './raw-partition.js'
+import { ServedTail, type TailFollower } from './served-tail.js'
 
 /** A batch from a client's lane. See `ProducedBatch`. */
 export interface ServedBatch {
@@ -58,7 +59,7 @@ interface TopicHooks {
 }
 
 interface Waiting extends ServedBatch {
-  resolve(appended: ServedAppend | Promise<ServedAppend>): void
+  resolve(appended: ServedAppend): void
   reject(error: unknown): void
 }
 
@@ -99,6 +100,8 @@ export class ServedTopic {
   readonly #hooks: TopicHooks
   readonly #partitions: Partition[] = []
   readonly #unsettledBytes: number[] = []
+  /** Of the partitions that have followers. */
+  readonly #tails = new Map<number, ServedTail>()
   readonly #waiting: Waiting[] = []
   /** How many partitions are ready for appends. */
   #prepared = 0
@@ -157,19 +160,56 @@ export class ServedTopic {
     })
   }
 
-  /** Copies the batch before returning. The caller may then free it. */
-  append(served: ServedBatch): Promise<ServedAppend> {
+  /** Tells the follower the partition's ends at once, and then what is new, until the returned function is called. */
+  follow(number: number, follower: TailFollower): () => void {
+    const { raw, shared } = this.#partition(number)
+    if (this.#hooks.isClosing()) throw closedError()
+    const tail = this.#tails.get(number) ?? new ServedTail(raw, shared, this.#services.reader, () => this.ends(number))
+    this.#tails.set(number, tail)
+    tail.add(follower)
+    this.#advanceTail(number)
+    return () => {
+      if (!tail.followers.delete(follower) || tail.followers.size > 0) return
+      tail.stopWatching()
+      this.#tails.delete(number)
+    }
+  }
+
+  #advanceTail(number: number): void {
+    this.#tails.get(number)?.advance(this.#unsettledBytes[number] > 0)
+  }
+
+  /** Call now and then, because retention raises first offsets without a signal. */
+  advanceTails(): void {
+    for (const number of this.#tails.keys()) this.#advanceTail(number)
+  }
+
+  endTails(): void {
+    for (const tail of this.#tails.values()) tail.end()
+  }
+
+  /** Copies the batch before returning. The caller may then free it. The partition's followers hear of the batch before `onSettled` does. */
+  append(served: ServedBatch, onSettled: Waiting['resolve'], onFailed: Waiting['reject']): void {
     const { partition, batch } = served
     const { length } = batch
     const unsettled = this.#unsettledBytes[partition] ?? 0
-    if (unsettled >= UNSETTLED_BYTES_MAX) return Promise.reject(notTaken())
-    return new Promise<ServedAppend>((resolve, reject) => {
-      this.#unsettledBytes[partition] = unsettled + length
-      if (partition < this.#prepared && this.#waiting.length === 0) return this.#send(served, resolve, reject)
-      if (this.#waiting.push({ ...served, batch: Buffer.from(batch), resolve, reject }) === 1) void this.#prepare()
-    }).finally(() => {
+    if (unsettled >= UNSETTLED_BYTES_MAX) return onFailed(notTaken())
+    this.#unsettledBytes[partition] = unsettled + length
+    this.#tails.get(partition)?.expectBatch()
+    const end = (): void => {
       this.#unsettledBytes[partition] -= length
-    })
+      this.#advanceTail(partition)
+    }
+    const resolve = (appended: ServedAppend): void => {
+      end()
+      onSettled(appended)
+    }
+    const reject = (error: unknown): void => {
+      end()
+      onFailed(error)
+    }
+    if (partition < this.#prepared && this.#waiting.length === 0) return this.#send(served, resolve, reject)
+    if (this.#waiting.push({ ...served, batch: Buffer.from(batch), resolve, reject }) === 1) void this.#prepare()
   }
 
   async #prepare(): Promise<void> {
@@ -218,7 +258,10 @@ export class ServedTopic {
         else if (isOutOfSequence(outcome) && producer.producerEpoch === 0 && !isFirst) reject(notTaken())
         else if (outcome < 0) resolve([reported(outcome, isResent), undefined, outcome])
         else if (Number.isInteger(outcome) || !isResent) resolve(stored(outcome))
-        else resolve(partition.originals.find(producer, recordCount).then((offset) => stored(offset ?? outcome)))
+        else {
+          const found = partition.originals.find(producer, recordCount).then((offset) => stored(offset ?? outcome))
+          found.then(resolve, reject)
+        }
       }
       this.#services.appender.append(
         partition.raw.place,

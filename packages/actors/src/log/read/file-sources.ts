@@ -14,6 +14,7 @@ import type { Point } from '../../runtime/memory/shared-memory.js'
 import type { LogClient } from '../client/log-client.js'
 import { pauseForStore } from '../client/outages.js'
 import type { PartitionPlace } from '../client/place.js'
+import { type Shortcut, shortcutOf } from '../client/shortcut.js'
 import { isReadTurnOver, nextTurn } from '../client/turn.js'
 import { ReadAhead } from '../pool/read-ahead.js'
 import { type FillRequest, locate } from '../pool/tasks.js'
@@ -105,6 +106,7 @@ export class PoolSource implements WindowSource {
   readonly #shared: SharedPartition
   readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'losses' | 'directory' | 'skip' | 'createdMs'>
   readonly #ahead: ReadAhead
+  readonly #shortcut: Shortcut | undefined
   /** For reads that bypass the read-ahead ring: the first window, and the read after a read-ahead session ends. */
   #window: ReadWindow | undefined
   /** Whether a pool thread is filling the window. */
@@ -113,6 +115,7 @@ export class PoolSource implements WindowSource {
   constructor(client: LogClient, place: PartitionPlace, { fileSystem, signal }: SourceOptions) {
     this.#signal = signal
     this.#client = client
+    this.#shortcut = shortcutOf(client.memory)
     this.#shared = new SharedPartition(client.memory, place.slot)
     const { slot, directory, skip, createdMs } = place
     this.#request = { slot, losses: this.#shared.losses, directory, skip, createdMs, fileSystem }
@@ -129,6 +132,9 @@ export class PoolSource implements WindowSource {
   }
 
   fill(from: FillRequest['from'], highWatermark: number): Window | Promise<Window> {
+    const pushed =
+      'offset' in from ? this.#shortcut?.takePushed(this.#request.slot, from.offset, highWatermark) : undefined
+    if (pushed !== undefined) return pushed
     // Yield periodically, or a reader that always finds its data ready would starve the event loop.
     if (isReadTurnOver()) return nextTurn().then(() => this.#fill(from, highWatermark))
     return this.#ahead.take(from, highWatermark) ?? this.#fill(from, highWatermark)
@@ -139,6 +145,7 @@ export class PoolSource implements WindowSource {
     const ready = this.#ahead.take(from, highWatermark)
     if (ready !== undefined) return ready
     const window = await this.#read(from, highWatermark)
+    if (window.next.offset >= highWatermark) this.#shortcut?.caughtUp(this.#request.slot)
     // After a narrow read, wait until the caller asks for more.
     if (window.bytes > 0 && !window.isNarrow) this.#ahead.start(window.next, highWatermark)
     return window

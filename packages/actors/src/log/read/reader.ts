@@ -7,6 +7,7 @@ import { endsAtCall, type FetchedEnds } from '../client/ends-at-call.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage, retryThroughOutage, unlessAbortedInOutage } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
+import type { Following } from '../client/shortcut.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import { replacedRecordsError } from '../shared/losses.js'
 import type { ConsumeTo, FilledReadOptions } from '../shared/options.js'
@@ -370,13 +371,13 @@ function startOf(
 /** Waits until the high watermark of any of the given partitions advances, or `wake` is called. */
 export class WatermarkWait {
   readonly #client: LogClient
-  readonly #places: readonly PartitionPlace[]
   readonly #waits: SharedWaits
   readonly #partitions: readonly SharedPartition[]
   /** Each partition's signal count at the last `arm`. */
   readonly #seen: number[]
   /** In a cluster: each partition's denial count at the last `arm`. */
   readonly #denials: number[]
+  readonly #followings: readonly Following[]
   readonly #keepAlive = new KeepAlive()
   readonly #signal: AbortSignal | undefined
   readonly #removeAbortListener: (() => void) | undefined
@@ -387,13 +388,12 @@ export class WatermarkWait {
 
   constructor(client: LogClient, places: PartitionPlace[], signal: AbortSignal | undefined) {
     this.#client = client
-    this.#places = places
     this.#waits = client.waits
     this.#partitions = places.map(({ slot }) => new SharedPartition(client.memory, slot))
     this.#seen = places.map(() => 0)
     this.#denials = client.isForwarded ? this.#partitions.map(({ denials }) => denials) : []
     for (const partition of this.#partitions) partition.addWaiter()
-    if (client.isForwarded) for (const place of places) client.follow(place)
+    this.#followings = client.isForwarded ? places.map((place) => client.follow(place, this.#onSignal)) : []
     this.#signal = signal
     this.#removeAbortListener = signal && whenAborted(signal, this.#onSignal)
   }
@@ -403,10 +403,8 @@ export class WatermarkWait {
       this.#seen[index] = this.#partitions[index].signals
     }
     for (let index = 0; index < this.#denials.length; index++) {
-      const { denials } = this.#partitions[index]
-      // The client stops following a partition when access is denied. Follow it again, as access may have been granted since.
-      if (denials !== this.#denials[index]) this.#client.follow(this.#places[index])
-      this.#denials[index] = denials
+      this.#denials[index] = this.#partitions[index].denials
+      this.#followings[index].renew()
     }
   }
 
@@ -436,6 +434,7 @@ export class WatermarkWait {
   }
 
   close(): void {
+    for (const following of this.#followings) following.close()
     for (const partition of this.#partitions) partition.removeWaiter()
     this.#removeAbortListener?.()
     this.#keepAlive.close()

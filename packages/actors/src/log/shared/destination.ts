@@ -182,6 +182,8 @@ export interface Destination {
   ownerPid?(): number
   /** @internal Only for a shared log: identifies the connection to its owner, if there is one. */
   connection?(): object | undefined
+  /** @internal Only for a shared log: the key of that connection, if the owner offers a direct one. */
+  directKey?(): number | undefined
   /** @internal If the destination is not connected, calls `action` once when it is. */
   whenConnected?(action: () => void): void
   /** @internal Called when no batch is left, before `close`. The log's `close` rejects if this does. */

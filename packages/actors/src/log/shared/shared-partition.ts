@@ -7,10 +7,13 @@ import {
   PARTITION_DELETED_AT,
   PARTITION_DENIAL_AT,
   PARTITION_DENIALS_AT,
+  PARTITION_DIRECT_KEY_AT,
+  PARTITION_DIRECT_LOSSES_AT,
   PARTITION_DURABILITY_AT,
   PARTITION_DURABLE_AT,
   PARTITION_DURABLE_SELECT_AT,
   PARTITION_FIRST_OFFSET_AT,
+  PARTITION_FOLLOWERS_AT,
   PARTITION_LEASE_EPOCH_AT,
   PARTITION_LIFE_AT,
   PARTITION_LOCAL_AT,
@@ -33,7 +36,6 @@ import {
   PARTITION_SYNC_WANTED_AT,
   PARTITION_TRUNCATE_WANTED_AT,
   PARTITION_WAITERS_AT,
-  PARTITION_WORDS,
   PARTITION_WRITTEN_AT,
   PARTITION_WRITTEN_SELECT_AT,
   PARTITIONS_OPEN_MAX,
@@ -63,6 +65,10 @@ export interface SyncWaitLimit {
 const HANDOVER_POLL_MS = 10
 /** By the value of `PARTITION_DURABILITY`. */
 const DURABILITIES = [undefined, 'none', 'os', 'disk', 'store'] as const
+
+/** The position moves by itself when a segment is rolled, and is 0 if it is unknown. */
+const isBefore = (one: Point, other: Point): boolean =>
+  (one.offset - other.offset || one.baseOffset - other.baseOffset || one.position - other.position) < 0
 
 /**
  * The only accessor of a partition's words in shared memory. An instance stores just their position, so each thread creates its own, and
@@ -102,7 +108,35 @@ export class SharedPartition {
   }
 
   readDurable(into: Point): Point {
-    return this.#memory.readPoint(this.#at + PARTITION_DURABLE_SELECT_AT, this.#at + PARTITION_DURABLE_AT, into)
+    this.#memory.readPoint(this.#at + PARTITION_DURABLE_SELECT_AT, this.#at + PARTITION_DURABLE_AT, into)
+    if (this.#memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint) return into
+    const direct = this.written
+    return isBefore(into, direct) ? Object.assign(into, direct) : into
+  }
+
+  get #hasDirectPoint(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_DIRECT_LOSSES_AT) === this.losses + 1
+  }
+
+  /**
+   * Like `moveDurable`, for a shared log's main thread. Its point has words of its own, so no thread waits for another, and the later of the two
+   * points counts. Does nothing after a further loss. Returns whether the high watermark has advanced.
+   */
+  raiseDirect({ baseOffset, position, offset }: Point, losses: number): boolean {
+    const known = this.durableOffset
+    if (offset < known || losses !== this.losses || this.isDeleted) return false
+    this.moveWritten(baseOffset, position, offset)
+    Atomics.store(this.#memory.words, this.#at + PARTITION_DIRECT_LOSSES_AT, losses + 1)
+    return offset > known
+  }
+
+  /** See `PARTITION_DIRECT_KEY_AT`. */
+  get directKey(): number {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_DIRECT_KEY_AT)
+  }
+
+  set directKey(key: number) {
+    Atomics.store(this.#memory.words, this.#at + PARTITION_DIRECT_KEY_AT, key)
   }
 
   /** Publishes that all records before the point are acknowledged. The caller holds the sync state, and then calls `signal`. */
@@ -113,7 +147,10 @@ export class SharedPartition {
 
   /** The high watermark. */
   get durableOffset(): number {
-    return this.#memory.readPointOffset(this.#slot, PARTITION_DURABLE_SELECT_AT, PARTITION_DURABLE_AT)
+    const memory = this.#memory
+    const offset = memory.readPointOffset(this.#slot, PARTITION_DURABLE_SELECT_AT, PARTITION_DURABLE_AT)
+    if (memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint) return offset
+    return Math.max(offset, memory.readPointOffset(this.#slot, PARTITION_WRITTEN_SELECT_AT, PARTITION_WRITTEN_AT))
   }
 
   /** Whether acknowledgements wait for the log's object store. */
@@ -215,11 +252,12 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SIGNAL_AT)
   }
 
-  /** Wakes all threads that wait for the high watermark. */
-  signal(): void {
+  /** Wakes all threads that wait for the high watermark. The caller wakes its `ownWaiters` itself. */
+  signal(ownWaiters = 0): void {
     const { words } = this.#memory
     Atomics.add(words, this.#at + PARTITION_SIGNAL_AT, 1)
-    if (Atomics.load(words, this.#at + PARTITION_WAITERS_AT) > 0) notifyAll(words, this.#at + PARTITION_SIGNAL_AT)
+    if (Atomics.load(words, this.#at + PARTITION_WAITERS_AT) > ownWaiters)
+      notifyAll(words, this.#at + PARTITION_SIGNAL_AT)
   }
 
   /** Call this before reading `signals` for a wait, and call `removeWaiter` after the last wait. */
@@ -233,6 +271,15 @@ export class SharedPartition {
 
   removeWaiter(): void {
     Atomics.sub(this.#memory.words, this.#at + PARTITION_WAITERS_AT, 1)
+  }
+
+  /** Pass 1 when a wait begins for which the forwarding thread must track the end, and -1 when it ends. */
+  countFollower(by: 1 | -1): void {
+    Atomics.add(this.#memory.words, this.#at + PARTITION_FOLLOWERS_AT, by)
+  }
+
+  get hasFollowers(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_FOLLOWERS_AT) > 0
   }
 
   /** Whether the topic was deleted. All of its partitions are marked before any reader is woken. */
@@ -283,6 +330,7 @@ export class SharedPartition {
 
   /** Lowers the ends before it counts the loss, so that a reader with the new count never sees the old ends. */
   noteLoss(offset: number): void {
+    this.directKey = 0
     // Trims may have been lost too.
     this.setFirstOffset(0)
     this.moveDurable({ baseOffset: 0, position: 0, offset: Math.min(offset, this.durableOffset) })
@@ -336,7 +384,7 @@ export class SharedPartition {
   }
 
   /**
-   * Resets the words for a new partition. The signal and the waiter count are kept, because a reader of the previous partition may still be
+   * Resets the words for a new partition. The signal and the counts of waits are kept, because a reader of the previous partition may still be
    * waiting.
    */
   clear(): void {
@@ -345,7 +393,7 @@ export class SharedPartition {
     Atomics.store(words, at + PARTITION_LIFE_AT, this.#incarnation)
     words.fill(0, at, at + PARTITION_SIGNAL_AT)
     words.fill(0, at + PARTITION_WAITERS_AT + 1, at + PARTITION_LIFE_AT)
-    words.fill(0, at + PARTITION_LIFE_AT + 1, at + PARTITION_WORDS)
+    words.fill(0, at + PARTITION_LIFE_AT + 1, at + PARTITION_FOLLOWERS_AT)
   }
 
   /** The lease epoch of the last writer, or 0 if there was none. */

@@ -40,6 +40,8 @@ export interface OwnerState {
   stats: WalrusStats
   /** The `LogHandle` of the open files. Only the owner's own process gets it. */
   handle?: unknown
+  /** Identifies this process's session to the owner, for a direct connection. Version 1 of the protocol has none. */
+  key?: number | undefined
 }
 
 export type SentEvent = Omit<LogEvent, 'error'> & { error?: EncodedError }
@@ -66,6 +68,10 @@ export interface SharedCalls {
   changesStored(): Promise<void>
   /** From now on, no call waits for the store without a timeout. */
   beginClosing(): Promise<void>
+  /** The main thread has sent batches directly. The owner starts the calls after this one only once it has received so many frames. */
+  sentDirectly(frames: number): void
+  /** Makes the owner close the direct connection before it takes further batches of this thread. */
+  endDirect(): void
 }
 
 /** For a service that needs the open files, and so runs in the owner. */

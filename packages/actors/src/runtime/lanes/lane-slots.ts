@@ -17,6 +17,7 @@ import {
   LANE_RING_BYTES_AT,
   LANE_SETTLED_AT,
   LANE_STATE_AT,
+  LANE_TURN_AT,
   LANE_WRITER_AT,
   LANES_MAX,
   laneAt,
@@ -80,6 +81,8 @@ export function claimLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax =
   words[at + LANE_ACKS_AT] = ringAt + ringBytes
   words[at + LANE_ACKS_COUNT_AT] = acksCount
   words[at + LANE_LOSSES_AT] = 0
+  const turn = Atomics.load(words, at + LANE_TURN_AT)
+  if ((turn & 1) === 1) Atomics.compareExchange(words, at + LANE_TURN_AT, turn, turn + 1)
   memory.doubles[(at + LANE_PRODUCER_ID_AT) >>> 1] = owner.producerId
   Atomics.store(words, at + LANE_STATE_AT, LANE_OPEN)
   notifyChanged(words, lane, owner.writer)

@@ -190,6 +190,11 @@ export const POINT_WORDS = 6
 /** The acknowledged point, in the same form. Written by the holder of the sync state. */
 export const PARTITION_DURABLE_SELECT_AT = 2 * LINE_WORDS
 export const PARTITION_DURABLE_AT = 2 * LINE_WORDS + 2
+/**
+ * A shared log's main thread keeps the acknowledged point that it has learned directly in the words of the written point. This is the count of
+ * losses to which that point applies, plus one; 0 if there is none. Written by that thread, after the point.
+ */
+export const PARTITION_DIRECT_LOSSES_AT = 2 * LINE_WORDS + 1
 /** With `AWAITS_STORE`: the point that would be acknowledged without the store. Never truncated. Written by the holder of the sync state. */
 export const PARTITION_LOCAL_SELECT_AT = 2 * LINE_WORDS + 14
 export const PARTITION_LOCAL_AT = 2 * LINE_WORDS + 16
@@ -215,6 +220,8 @@ export const PARTITION_LOSSES_AT = 3 * LINE_WORDS + 10
 export const PARTITION_LOST_FROM_AT = 3 * LINE_WORDS + 12
 /** The leader epoch of its last known loss, plus one; 0 if unknown. Written by the host when it opens the partition, then by the forwarding thread. */
 export const PARTITION_LOSS_EPOCH_AT = 3 * LINE_WORDS + 11
+/** The key of the last session with a shared log's owner in which the partition was checked for losses, or 0. Written by the forwarding thread. */
+export const PARTITION_DIRECT_KEY_AT = 3 * LINE_WORDS + 14
 /**
  * The slot (plus one; 0 for none) and the writer of the next partition added to the topic. Written once, by the host. Producers read the
  * first word for every record, so it is on a different cache line from the signal.
@@ -223,6 +230,8 @@ export const PARTITION_NEXT_SLOT_AT = 3 * LINE_WORDS + 16
 export const PARTITION_NEXT_WRITER_AT = 3 * LINE_WORDS + 17
 /** Not 0 once the topic's durability has been altered: see `SharedPartition.alteredDurability`. Written by the host, and read for every append. */
 export const PARTITION_DURABILITY_AT = 3 * LINE_WORDS + 18
+/** The number of waits for which the forwarding thread must track the end. */
+export const PARTITION_FOLLOWERS_AT = 4 * LINE_WORDS - 1
 export const PARTITION_WORDS = 4 * LINE_WORDS
 
 // A lane's slot. A lane connects one producer to one partition's writer.
@@ -244,6 +253,8 @@ export const LANE_ACKS_COUNT_AT = 8
 export const LANE_LOSSES_AT = 9
 /** The producer's id, stored as a double in two words. */
 export const LANE_PRODUCER_ID_AT = 10
+/** Odd while the producer serves the lane itself: see `forward/remote-lane.ts`. Only the producer makes it odd. It is never reset. */
+export const LANE_TURN_AT = 12
 /** Written by the producer: the end of the published data in 8-byte units, and the number of published batches. */
 export const LANE_TAIL_AT = LINE_WORDS
 export const LANE_PUBLISHED_AT = LINE_WORDS + 1

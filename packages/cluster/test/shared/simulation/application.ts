@@ -1,6 +1,7 @@
 // The workload. Each process runs all of it, and starts again whatever fails.
 
 import type { Consumer, Entities, Producer, Topic, Walrus } from '@walrus-log/actors'
+import { BATCH_BYTES_MAX } from '@walrus-log/actors/internal/log/direct/frames.js'
 import { systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../../core/test/support/random.js'
 import type { Sharer } from '../one-host.js'
@@ -15,6 +16,7 @@ const PAUSE_MS = 6000
 const RETRY_MS = 200
 /** Longer than most faults. */
 const LONG_JOB_MS = 15_000
+const LARGE = { headers: { padding: new Uint8Array(BATCH_BYTES_MAX) } }
 /** After these errors, a call may still take effect. */
 const IN_DOUBT = ['UNKNOWN_OUTCOME', 'ASK_TIMEOUT', 'ACTOR_FAILED', 'LOG_DIVERGED']
 
@@ -115,11 +117,13 @@ export class Application {
   #produce({ walrus, topics, counters }: Opened): Promise<void>[] {
     const { random, ledger, setup } = this.#scene
     const { events, named, left, right, jobs, recent, safe } = topics
+    // A large batch moves its lane from the main thread to the forwarding thread.
+    const sized = (topic: string) => (topic !== 'recent' && random() < 0.01 ? LARGE : undefined)
     // Each record is a batch of its own, and a long burst has more of them than a producer table remembers.
     const burst = (topic: Sent['topic'], producer: Producer<string>, next: () => string, length: number) =>
       allSettled(
         Array.from({ length }, next).map((value) =>
-          this.#send([topic], value, async () => (await producer.appendBatch([value]))[0]),
+          this.#send([topic], value, async () => (await producer.appendBatch([value], sized(topic)))[0]),
         ),
       )
     const length = (): number => (random() < 0.2 ? 24 : 2)

@@ -76,6 +76,29 @@ export const FAULTS = {
       await freeze(target, [others[0]], ms)
     },
   },
+  'block a main thread, and kill the owner': {
+    async inflict(target) {
+      const { scene, owner, others } = target
+      // Its entities answer nobody meanwhile.
+      scene.excuses.add(['ASK_TIMEOUT'])
+      const thaw = scene.host.suspend([others[0].sharer.main])
+      await scene.pass(100 * scene.random())
+      owner.kill()
+      await scene.pass(pauseMs(target))
+      thaw()
+    },
+  },
+  'cut the direct connections': {
+    async inflict({ scene, supervisor }) {
+      supervisor.hurry(1000)
+      for (let cuts = 0; cuts < 8; cuts++) {
+        const { sharer } = oneOf(scene.random, supervisor.living)
+        await scene.pass(150, () => sharer.direct !== undefined && sharer.direct.queuedBytes > 0)
+        await scene.pass(scene.random())
+        sharer.main.post(() => sharer.direct?.close())
+      }
+    },
+  },
   'pause the owner': { inflict: (target) => freeze(target, [target.owner], pauseMs(target)) },
   'pause the owner, and kill it': {
     async inflict(target) {

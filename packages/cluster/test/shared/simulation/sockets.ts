@@ -39,7 +39,9 @@ export function socketPair(random: Random, ...threads: [Thread, Thread]): Channe
       listen(...given) {
         listeners[own] = given
       },
-      queuedBytes: 0,
+      get queuedBytes() {
+        return inboxes[other].reduce((sum, frame) => sum + frame.length, 0)
+      },
       close,
     }
   })

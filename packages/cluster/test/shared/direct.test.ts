@@ -1,0 +1,307 @@
+// The main thread's own connection to the owner, on a simulated host.
+
+import type { Topic } from '@walrus-log/actors'
+import { BATCH_BYTES_MAX, PUSH_BYTES_MAX } from '@walrus-log/actors/internal/log/direct/frames.js'
+import { SharedHost } from '@walrus-log/actors/internal/log/host/shared-host.js'
+import { DirectSession } from '@walrus-log/actors/internal/log/raw/direct-session.js'
+import { ServedTopic } from '@walrus-log/actors/internal/log/raw/served-topic.js'
+import { WalrusError } from '@walrus-log/core'
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { type Sharer, TIMEOUT_MS } from './one-host.js'
+import { appendAll, collect, named, open, scene } from './two-processes.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+/** Both processes have appended, so their next appends are direct. */
+async function connected() {
+  const parts = await scene()
+  const { owner, orders, run, host } = parts
+  await owner.run(() => owner.orders.append('first'))
+  await run(() => orders.append('second'))
+  await host.pass(500)
+  const stored = async (topic: Topic<string> = orders): Promise<unknown[]> => {
+    const { values, end } = await run(() => collect(topic.read({ from: 2 })))
+    expect(await parts.done(end)).toBeUndefined()
+    return values
+  }
+  const follow = async () => {
+    const follower = await run(() => collect(orders.read({ from: 'end', follow: true })))
+    await host.pass(500)
+    return follower
+  }
+  return { ...parts, stored, follow }
+}
+
+/** Keeps the process's direct frames back, until the returned function is called. */
+function holdFrames({ direct }: Sharer): () => void {
+  const frames: Buffer[] = []
+  const spy = vi.spyOn(direct!, 'send').mockImplementation((frame) => void frames.push(Buffer.from(frame as Buffer)))
+  return () => {
+    spy.mockRestore()
+    for (const frame of frames) direct!.send(frame)
+  }
+}
+
+/** Delays the owner's answers to the next batch. */
+function delayAnswer({ forwarder }: Sharer, ms: number): void {
+  const { append } = ServedTopic.prototype
+  vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch, settle, fail) {
+    append.call(this, batch, (outcome) => forwarder.machine.after(ms, () => settle(outcome)), fail)
+  })
+}
+
+const appendTogether = (topic: Topic<string>, values: string[]) =>
+  Promise.all(values.map(async (value) => (await topic.appendBatch([value]))[0].offset))
+const offsets = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 2)
+
+describe('appends', () => {
+  test('need no forwarding thread, and show in the ends at once', async () => {
+    const { host, sharer, orders, run } = await connected()
+    host.suspend([sharer.forwarder])
+    expect(await run(() => appendTogether(orders, named('direct', 5)))).toEqual(offsets(5))
+    expect(orders.offsets()).toMatchObject([{ next: 7 }])
+  })
+
+  test('work without a direct connection', async () => {
+    const { host, sharer, orders, run, follow, until } = await connected()
+    const { values } = await follow()
+    host.refusesDirect = true
+    await run(() => sharer.direct!.close())
+    await run(() => appendAll(orders, named('forwarded', 3)))
+    await until(() => values.length === 3)
+    expect(values).toEqual(named('forwarded', 3))
+  })
+
+  test.each([0, 0.2, 0.5, 1, 2])('are stored once and in order if the connection ends after %f ms', async (ms) => {
+    const { host, sharer, orders, begin, done, stored } = await connected()
+    const values = named('cut', 40)
+    const appended = begin(() => appendTogether(orders, values))
+    await host.pass(100, () => sharer.direct!.queuedBytes > 0)
+    await host.pass(ms)
+    sharer.main.post(() => sharer.direct!.close())
+    expect(await done(appended)).toEqual(offsets(40))
+    expect(await stored()).toEqual(values)
+  })
+
+  test('stay in order around a large batch, which the forwarding thread sends', async () => {
+    const { host, sharer, orders, begin, run, done, stored } = await connected()
+    const values = ['small', 'large'.padEnd(BATCH_BYTES_MAX), 'after']
+    const release = holdFrames(sharer)
+    const first = begin(() => orders.append(values[0]))
+    await host.pass(100)
+    const others = begin(() => appendTogether(orders, values.slice(1)))
+    await host.pass(500)
+    release()
+    await done(Promise.all([first, others]))
+    await run(() => orders.append('direct again'))
+    expect(await stored()).toEqual([...values, 'direct again'])
+  })
+
+  test('that the owner has not taken are sent again, with those behind them', async () => {
+    const { orders, run, stored } = await connected()
+    vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce((_batch, _settle, fail) =>
+      fail(new WalrusError('NOT_CONNECTED', 'send it again')),
+    )
+    expect(await run(() => appendTogether(orders, named('again', 4)))).toEqual(offsets(4))
+    expect(await stored()).toEqual(named('again', 4))
+  })
+
+  test('start before a later call, although that takes another way', async () => {
+    const { host, sharer, walrus, orders, begin, done, stored } = await connected()
+    await done(begin(() => walrus.transaction((transaction) => void transaction.append(orders, 'warm'))))
+    const release = holdFrames(sharer)
+    const both = begin(() =>
+      Promise.all([
+        orders.appendBatch(['appended']),
+        walrus.transaction((transaction) => void transaction.append(orders, 'committed')),
+      ]),
+    )
+    await host.pass(900)
+    release()
+    await done(both)
+    expect(await stored()).toEqual(['warm', 'appended', 'committed'])
+  })
+
+  test('wait for a slow disk without being sent again', async () => {
+    const { owner, orders, run } = await connected()
+    delayAnswer(owner.sharer, 3 * TIMEOUT_MS)
+    expect(await run(() => orders.append('slow'))).toMatchObject({ offset: 2 })
+    expect(ServedTopic.prototype.append).toHaveBeenCalledOnce()
+  })
+
+  test('time out as usual if the owner is frozen', async () => {
+    const { host, owner, orders, run } = await connected()
+    host.suspend([owner.sharer.forwarder])
+    const startMs = host.clock.nowMs()
+    await expect(run(() => orders.append('frozen'))).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' })
+    expect(host.clock.nowMs() - startMs).toBeGreaterThanOrEqual(TIMEOUT_MS)
+    expect(host.clock.nowMs() - startMs).toBeLessThan(TIMEOUT_MS * 1.25)
+  })
+
+  test('do not time out because their own thread is blocked', async () => {
+    const { host, sharer, owner, orders, begin, done, stored } = await connected()
+    delayAnswer(owner.sharer, 100)
+    const appended = begin(() => orders.append('blocked'))
+    await host.pass(50)
+    host.freeze([sharer.main], 3 * TIMEOUT_MS)
+    await done(appended)
+    expect(await stored()).toEqual(['blocked'])
+  })
+
+  test('continue after the forwarding thread has died', async () => {
+    const { host, sharer, owner, orders, begin, done, stored } = await connected()
+    delayAnswer(owner.sharer, 100)
+    const appended = begin(() => appendTogether(orders, named('restarted', 3)))
+    await host.pass(50)
+    sharer.log.killForwarder()
+    expect(await done(appended)).toEqual(offsets(3))
+    expect(await stored()).toEqual(named('restarted', 3))
+  })
+
+  test.each([false, true])('are not skipped by an earlier read from the end (connection lost: %s)', async (isCut) => {
+    const { host, sharer, owner, orders, run, until } = await connected()
+    delayAnswer(owner.sharer, 600)
+    const thaw = host.suspend([sharer.forwarder])
+    const { values } = await run(() => {
+      const follower = collect(orders.read({ from: 'end', follow: true }))
+      void orders.append('after')
+      return follower
+    })
+    await host.pass(200)
+    thaw()
+    await host.pass(200)
+    if (isCut) sharer.main.post(() => sharer.direct!.close())
+    await until(() => values.length > 0)
+    expect(values).toEqual(['after'])
+  })
+})
+
+describe('pushes', () => {
+  test('bring new records without the forwarding thread or the files', async () => {
+    const { host, sharer, owner, orders, run, follow, until } = await connected()
+    const followers = [await follow(), await follow()]
+    // A reader checks the history at its first batch.
+    await owner.run(() => owner.orders.append('checked'))
+    await until(() => followers.every(({ values }) => values.length === 1))
+    const fill = vi.spyOn(SharedHost.prototype, 'fill')
+    host.suspend([sharer.forwarder])
+    await owner.run(() => appendAll(owner.orders, ['theirs']))
+    await run(() => appendAll(orders, ['own']))
+    await owner.run(() => owner.walrus.transaction((transaction) => void transaction.append(owner.orders, 'committed')))
+    await until(() => followers.every(({ values }) => values.length === 4))
+    for (const { values } of followers) expect(values).toEqual(['checked', 'theirs', 'own', 'committed'])
+    expect(fill).not.toHaveBeenCalled()
+  })
+
+  test('leave large batches to the files', async () => {
+    const { owner, follow, until } = await connected()
+    const { values } = await follow()
+    const sent = ['before', 'large'.padEnd(PUSH_BYTES_MAX), 'after']
+    await owner.run(() => appendAll(owner.orders, sent))
+    await until(() => values.length === 3)
+    expect(values).toEqual(sent)
+  })
+
+  test('do not pile up in the owner for a blocked reader, which misses nothing', async () => {
+    const { host, sharer, owner, follow, until } = await connected()
+    const { values } = await follow()
+    const sent = named('pushed', 100).map((value) => value.padEnd(30_000))
+    const thaw = host.suspend([sharer.main])
+    await owner.run(() => appendAll(owner.orders, sent))
+    const fill = vi.spyOn(SharedHost.prototype, 'fill')
+    expect(sharer.main.postponed.length).toBeLessThan(50)
+    thaw()
+    await until(() => values.length === sent.length)
+    expect(values).toEqual(sent)
+    expect(fill).toHaveBeenCalled()
+  })
+
+  test('stop for a slow reader, and resume once it has caught up', async () => {
+    const { host, owner, orders, run, until } = await connected()
+    const values: unknown[] = []
+    let resume!: () => void
+    const paused = new Promise<void>((resolve) => {
+      resume = resolve
+    })
+    const read = async (): Promise<void> => {
+      for await (const batch of orders.read({ from: 2, follow: true })) {
+        for (const { value } of batch) values.push(value)
+        await paused
+      }
+    }
+    await run(() => void read().catch(() => {}))
+    await host.pass(500)
+    const sent = named('slow', 50).map((value) => value.padEnd(200_000))
+    await owner.run(() => appendAll(owner.orders, sent))
+    const fill = vi.spyOn(SharedHost.prototype, 'fill')
+    await run(resume)
+    await until(() => values.length === sent.length)
+    expect(fill).toHaveBeenCalled()
+    await owner.run(() => owner.orders.append('caught up'))
+    await host.pass(500)
+    fill.mockClear()
+    await owner.run(() => owner.orders.append('pushed'))
+    await until(() => values.length === sent.length + 2)
+    expect(values).toEqual([...sent, 'caught up', 'pushed'])
+    expect(fill).not.toHaveBeenCalled()
+  })
+
+  test('that a restore has undone are not delivered afterwards', async () => {
+    const { host, sharer, owner, orders, run, follow, save, restore, stored } = await connected()
+    await save()
+    await follow()
+    // The main thread reads these frames only after its forwarding thread has learned of the loss.
+    const thaw = host.suspend([sharer.main])
+    await owner.run(() => appendAll(owner.orders, named('lost', 3)))
+    const late = sharer.main.postponed.splice(0)
+    thaw()
+    await restore(['new'])
+    await host.pass(1000)
+    for (const deliver of late) sharer.main.post(deliver)
+    await host.pass(1000)
+    expect(await stored()).toEqual(['new'])
+    expect(await run(() => orders.offsets())).toMatchObject([{ next: 3 }])
+  })
+
+  test('end with their topic', async () => {
+    const { owner, follow, done } = await connected()
+    const { end } = await follow()
+    await owner.run(() => owner.walrus.deleteTopic('orders'))
+    expect(await done(end)).toMatchObject({ code: 'UNKNOWN_TOPIC' })
+  })
+
+  test('tell a waiting reader of a trim', async () => {
+    const { owner, orders, follow, until } = await connected()
+    await follow()
+    await owner.run(() => owner.orders.trim({ before: 2 }))
+    await until(() => orders.offsets()[0].first === 2)
+  })
+
+  test('leave no subscription behind', async () => {
+    const { host, walrus, run } = await connected()
+    const follow = vi.spyOn(ServedTopic.prototype, 'follow')
+    const stop = vi.fn()
+    follow.mockImplementation(() => stop)
+    const topic = await run(() => open(walrus, 'other'))
+    for (let round = 0; round < 3; round++) {
+      const controller = new AbortController()
+      await run(() => collect(topic.read({ follow: true, signal: controller.signal })))
+      await host.pass(200)
+      await run(() => controller.abort())
+    }
+    await host.pass(200)
+    expect([follow.mock.calls.length, stop.mock.calls.length]).toEqual([3, 3])
+  })
+})
+
+test.each([
+  ['a cut item', [1, 0, 0, 0, 255, 0, 0, 0]],
+  ['an unknown item', Array(56).fill(0).fill(99, 0, 1)],
+])('%s ends only the direct connection', async (_, bytes) => {
+  const { host, sharer, orders, run } = await connected()
+  const end = vi.spyOn(DirectSession.prototype, 'end')
+  await run(() => sharer.direct!.send(Buffer.from(bytes)))
+  await host.pass(90)
+  expect(end).toHaveBeenCalledOnce()
+  expect(await run(() => orders.append('next'))).toMatchObject({ offset: 2 })
+})
