@@ -88,6 +88,22 @@ export const WAL_RULES = [
     '«this.#fs.syncDirectory(folder)»',
     '0',
   ]),
+  // Zeros ahead of the frames.
+  scripted('zeros overwrite no frame', 'constant for most syncs', [
+    'log/wal/wal-appender',
+    'let at = «this.bytes»;',
+    'this.#zeroedBytes',
+  ]),
+  scripted('zeros that fill the disk are given back', 'given back at once', [
+    'log/wal/wal-appender',
+    '«file.truncate(this.bytes)»',
+    '0',
+  ]),
+  scripted('damage is confirmed by a second read', 'running writer overtakes', [
+    'log/wal/wal-folder',
+    '«position <= (suspected ?? -1)»',
+    'true',
+  ]),
   // Failures and checkpoints.
   scripted(
     'a failed frame acknowledges nothing',

@@ -8,11 +8,12 @@ import { loadState, loadTicket, writeState } from '#core/log/state-file.js'
 import { isName } from '#core/log/topics/names.js'
 import { viewTopic } from '#core/log/topics/view-topic.js'
 import { Wal, type WalOptions } from '#core/log/wal/wal.js'
-import { WAL_FOLDER } from '#core/log/wal/wal-folder.js'
+import { readWal, WAL_FOLDER } from '#core/log/wal/wal-folder.js'
 import { replayWal } from '#core/log/wal/wal-replay.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
 import { loadSegmentHeader } from '#core/segment/seal.js'
 import { indexFileName, segmentFileName } from '#core/segment/segment-name.js'
+import type { FileSystem } from '#core/storage/file-system.js'
 import { fileBytes, readWholeFile } from '#core/storage/publish-file.js'
 import type { RepairMode } from '#core/verify/repair-partition.js'
 import { verifyLog } from '#core/verify/verify-log.js'
@@ -248,6 +249,67 @@ describe('a write-ahead log', () => {
   })
 })
 
+describe('the zeros after the last frame', () => {
+  const zeroBytes = ({ fs, files, wal }: Fixture): number => fileBytes(fs, files[0]) - wal.counts.bytes
+
+  it('keep the size of the file constant for most syncs, and take little space', () => {
+    const fixture = start().fill()
+    const sizes = new Set<number>()
+    for (let round = 0; round < 200; round++) {
+      sizes.add(fileBytes(fixture.fs, fixture.round().files[0]))
+      expect(zeroBytes(fixture)).toBeLessThan(Math.min(fixture.wal.counts.bytes, 128 * 1024) + 4096)
+    }
+    expect(sizes.size).toBeLessThan(10)
+    expectRecovered(losePower(fixture))
+  })
+
+  it('are also written in the file that a checkpoint begins', () => {
+    const fixture = start(3, { checkpointBytes: 5000 }).fill().wait()
+    expect([fixture.wal.counts.checkpoints, fileBytes(fixture.fs, fixture.files[0])]).toEqual([1, 4096])
+  })
+
+  it('are not written after large frames', () => {
+    expect(zeroBytes(start(40).fill())).toBe(0)
+  })
+
+  it('are given back at once if they fill the disk, and no record is refused', () => {
+    const errors: unknown[] = []
+    const fixture = start(3, { onError: (error) => errors.push(error) }).fill()
+    while (zeroBytes(fixture) > 2000) fixture.round()
+    const [file] = fixture.files
+    // The checkpoint that would remove the file has to wait.
+    const [slow] = fixture.partitions
+    const { syncSegments } = slow
+    slow.syncSegments = () => {}
+    fixture.fs.bytesFree = 8000
+    fixture.round()
+    expect([errors, fixture.files, zeroBytes(fixture)]).toMatchObject([[{ code: 'ENOSPC' }], [file], 0])
+    slow.syncSegments = syncSegments
+    expect(fixture.wait(1000).files).toEqual([])
+    expectRecovered(losePower(fixture))
+  })
+
+  it('are not taken for damage by a reader that a running writer overtakes', () => {
+    const { fs } = start().fill()
+    let overtaken = 0
+    const racing: Pick<FileSystem, 'exists' | 'list' | 'open'> = {
+      exists: (file) => fs.exists(file),
+      list: (directory) => fs.list(directory),
+      open(name, mode) {
+        const file = fs.open(name, mode)
+        const read: typeof file.read = (target, ...range) => {
+          const bytes = file.read(target, ...range)
+          // The first read misses the second frame, and the second read the third.
+          if (overtaken < 2) target.fill(0, 1000 + 2500 * overtaken, 1500 + 2500 * overtaken++)
+          return bytes
+        }
+        return { ...file, read }
+      },
+    }
+    expect([readWal(racing as FileSystem, LOG, 0), overtaken]).toEqual([readWal(fs, LOG, 0), 2])
+  })
+})
+
 describe('a replay', () => {
   it('can be rerun after a power failure at any call', () => {
     const fixture = losePower(start().fill())
@@ -409,8 +471,8 @@ describe('a write-ahead log that is lost or damaged', () => {
   }
 
   it('is treated as a torn write if only its last frame is damaged', () => {
-    const { fs, files, partitions } = losePower(start().fill())
-    flipBit(fs, files[0], fileBytes(fs, files[0]) - 1)
+    const { fs, files, partitions, wal } = losePower(start().fill())
+    flipBit(fs, files[0], wal.counts.bytes - 1)
     expect(replayWal(fs, LOG, START_MS)).toEqual({ partitions: 3, kept: [], failures: [] })
     expect(valuesOf(fs, partitions[0].directory)).toEqual(partitions[0].values.slice(0, 3))
   })

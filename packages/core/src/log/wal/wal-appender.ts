@@ -1,13 +1,18 @@
 import { randomInt } from 'node:crypto'
 import path from 'node:path'
 import { pushAll } from '../../arrays.js'
-import { FrameBuilder } from '../../format/wal-file.js'
+import { FrameBuilder, WAL_FILE_BYTES_MAX } from '../../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { removeIfExists } from '../../storage/publish-file.js'
 import { WAL_FOLDER, walFilePath } from './wal-folder.js'
 
 /** The maximum number of files kept for pins. A limit is needed because replay reads all of a writer's files into memory. */
 const KEPT_FILES_MAX = 8
+/** Zeros are written ahead of frames up to this size. For larger frames, writing each block twice costs more than it saves. */
+const SMALL_FRAME_BYTES_MAX = 16 * 1024
+/** More zeros at once would delay their sync. */
+const AHEAD_BYTES_MAX = 128 * 1024
+const ZERO_BLOCK = new Uint8Array(4096)
 
 /**
  * One writer's WAL files: the current one, to which frames are appended, and retired ones that await their checkpoint.
@@ -16,7 +21,7 @@ const KEPT_FILES_MAX = 8
  */
 export class WalAppender {
   frame = new FrameBuilder()
-  /** Length of the current file. */
+  /** The end of the current file's last frame. */
   bytes = 0
   readonly #fs: FileSystem
   readonly #namespace: string
@@ -27,6 +32,8 @@ export class WalAppender {
   /** Retired files that are kept only because they are pinned. */
   readonly #kept = new Set<string>()
   #current: { file: OpenFile; name: string } | undefined
+  /** The end of the zeros that were written ahead in the current file. */
+  #zeroedBytes = 0
   /** The file id is random, so that a record's payload cannot imitate a valid frame of this file. */
   #id = randomInt(2 ** 32)
 
@@ -51,12 +58,33 @@ export class WalAppender {
       const frame = this.frame.finish(this.#id, this.bytes)
       file.write(frame, 0, frame.length, this.bytes)
       this.bytes += frame.length
+      if (this.bytes > this.#zeroedBytes && frame.length <= SMALL_FRAME_BYTES_MAX) this.#zeroAhead(file)
       if (!isBlocking && file.startSync !== undefined) return file.startSync(done)
       file.sync()
     } catch (error) {
       return done(error)
     }
     done()
+  }
+
+  /**
+   * Extends the file with zeros, so that the syncs of the next frames need not record a new size and new blocks. At most doubles the file.
+   * An error fails the frame, and thereby frees the WAL's space before the segments run out of it.
+   */
+  #zeroAhead(file: OpenFile): void {
+    const end = Math.min(2 * this.bytes, this.bytes + AHEAD_BYTES_MAX, WAL_FILE_BYTES_MAX)
+    try {
+      // One write for each block, as in `OpenSegment.fillAhead`.
+      for (let at = this.bytes; at < end; at = this.#zeroedBytes) {
+        const length = ZERO_BLOCK.length - (at % ZERO_BLOCK.length)
+        file.write(ZERO_BLOCK, 0, length, at)
+        this.#zeroedBytes = at + length
+      }
+    } catch (error) {
+      // The zeros may have taken the last free blocks, and the file stays until all partitions have left.
+      file.truncate(this.bytes)
+      throw error
+    }
   }
 
   #create(): OpenFile {
@@ -81,6 +109,7 @@ export class WalAppender {
     if (current === undefined) return
     this.#current = undefined
     this.bytes = 0
+    this.#zeroedBytes = 0
     this.#retired.push(current.name)
     try {
       current.file.close()

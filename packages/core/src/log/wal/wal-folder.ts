@@ -82,11 +82,25 @@ function readOnce(fs: FileSystem, namespace: string, writer: number, ticket: num
     if (entry.bytes.length > 0) writes.push(entry)
   }
   for (const { file, id } of listWalFiles(fs, namespace).filter((name) => name.writer === writer)) {
-    const position = decodeWalFile(readFile(fs, file), id, file, keep)
+    const { entries, position } = readEntries(fs, file, id)
+    entries.forEach(keep)
     contents.files.push(file)
     if (position !== undefined) contents.damage.push({ file, position })
   }
   return contents
+}
+
+/**
+ * `position` is the first damage. A running writer overwrites zeros, so a read can miss one frame and find the next. The missed frame is
+ * complete by then, and only damage that a second read finds at the same position is real.
+ */
+function readEntries(fs: FileSystem, file: string, id: number): { entries: WalEntry[]; position: number | undefined } {
+  for (let suspected: number | undefined; ; ) {
+    const entries: WalEntry[] = []
+    const position = decodeWalFile(readFile(fs, file), id, file, (entry) => entries.push(entry))
+    if (position === undefined || position <= (suspected ?? -1)) return { entries, position }
+    suspected = position
+  }
 }
 
 function readFile(fs: FileSystem, file: string): Region {
