@@ -83,6 +83,7 @@ export {
   CURSOR_TOPIC_REQUEST,
   commitsMax,
   cursorBatches,
+  firstOffsetAfterTrim,
   liveCursorCopies,
   readCursorLog,
   trimCursorLog,

@@ -58,6 +58,15 @@ export const HOST_WAL_RULES = [
     '«this.#shared.hasNotedFailedSync»',
     'false',
   ),
+  inTest(
+    '@actors/log/wal-maintenance',
+    'is read from there',
+    rule('on one host, commits whose pages were dropped are read from the WAL', [
+      'cursor/cursor-store',
+      '«new WalSegmentReader(fs, directory)»',
+      'new (Object.getPrototypeOf(WalSegmentReader))(fs, directory)',
+    ]),
+  ),
   // Both the final sync and the close itself check for a failed sync.
   inTest(
     '@actors/writer/shared-syncs',

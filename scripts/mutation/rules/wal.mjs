@@ -55,8 +55,8 @@ export const WAL_RULES = [
   // Admission to the WAL.
   scripted('only partitions that sync together are admitted', 'repeatedly sync together', [
     'log/wal/wal-admission',
-    '«last?.owner?.isWaiting() && beforeLast?.owner?.isWaiting()»',
-    'last && beforeLast',
+    '«last?.owner?.isWaiting()»',
+    'last',
   ]),
   scripted('idle partitions leave', 'timers when idle', [
     'log/wal/wal-admission',

@@ -2,7 +2,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { loadTicket, NodeFileSystem } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import type { Walrus } from '#actors/index.js'
+import type { Topic, Walrus } from '#actors/index.js'
+import { cursorsInWal } from './cursors-in-wal.js'
 import { openLog, readAll, temporaryDirectory } from './fixture.js'
 
 const NAMES = ['t0', 't1', 't2', 't3']
@@ -61,4 +62,24 @@ test('topics that share a write-ahead log are compacted and backed up while they
   expect(await checkedEnd(await openLog(backup))).toBeGreaterThanOrEqual(roundsBeforeBackup)
   await walrus.close()
   expect(await checkedEnd(await openLog(directory))).toBe(rounds)
+})
+
+const lagsOf = async (topic: Topic<unknown>): Promise<number[]> => (await topic.groups()).map(({ lag }) => lag)
+
+test('a commit that is only in the write-ahead log is read from there, and survives a power failure', async () => {
+  const log = await cursorsInWal(1)
+  await log.loseLastCommit()
+  const crashed = log.crashed()
+  expect(await lagsOf(log.topic)).toEqual([1])
+  expect(await lagsOf(await (await openLog(crashed)).topic('t0'))).toEqual([1])
+})
+
+test('the cursor log is compacted while it uses the write-ahead log', { tags: 'deep' }, async () => {
+  const groups = 200
+  const log = await cursorsInWal(groups)
+  while (log.bases()[0] === 0 || !log.hasTicket()) await log.round()
+  // This waits for the end of the compaction.
+  await log.topic.groups()
+  await log.loseLastCommit()
+  expect(await lagsOf(await (await openLog(log.crashed())).topic('t0'))).toEqual(Array(groups).fill(1))
 })

@@ -1,6 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
 import { expect, test } from 'vitest'
+import { cursorsInWal } from '../../../actors/test/log/cursors-in-wal.js'
+import { openLog } from '../../../actors/test/log/fixture.js'
 import { walrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { BlockingFileSystem, WalFixture } from '../../../core/test/support/wal-fixture.js'
@@ -35,6 +37,16 @@ test.runIf(EARLIER !== undefined).each(['strict', 'tail', 'skip'])(
     expect(await walrus(['verify', '--dir', dir])).toMatchObject({ code: 0 })
   },
 )
+
+test.runIf(EARLIER !== undefined)('the last release replays commits that are only in the write-ahead log', async () => {
+  const log = await cursorsInWal(1)
+  await log.loseLastCommit()
+  const dir = log.crashed()
+  expect(appendWithRelease(dir)).toMatch(/^offset /)
+  const topic = await (await openLog(dir, { readOnly: true })).topic('t0')
+  expect(await topic.groups()).toMatchObject([{ lag: 2 }])
+  expect(await walrus(['verify', '--dir', dir])).toMatchObject({ code: 0 })
+})
 
 test.runIf(EARLIER !== undefined)('the last release opens a log that was closed cleanly', () => {
   const dir = temporaryDirectory()

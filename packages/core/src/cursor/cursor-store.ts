@@ -4,19 +4,22 @@ import { BATCH_HEADER_BYTES } from '../format/layout.js'
 import { emptyRecordParts, readRecord } from '../format/record.js'
 import { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
-import { loadState, writeState } from '../log/state-file.js'
+import { countTrimmed } from '../log/retention/retention.js'
+import { loadState } from '../log/state-file.js'
 import type { TopicRequest } from '../log/topics/topic-store.js'
+import { WalSegmentReader } from '../log/wal/wal-reader.js'
 import { indexFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
-import { SegmentReader } from '../segment/segment-reader.js'
 import type { FileSystem } from '../storage/file-system.js'
+import { removeIfExists } from '../storage/publish-file.js'
 import { type CursorEntry, type CursorTable, decodeCursor } from './cursor.js'
 
 /*
- * The cursor log is an ordinary partition whose records are cursors. It is shortened in three steps, and a crash may follow any of them:
+ * The cursor log is an ordinary partition whose records are cursors. It is shortened in four steps, and a crash may follow any of them:
  *
  *   1. S = the high watermark; the table is updated up to S
  *   2. a copy of every live cursor is appended and synced
- *   3. segments that end at or below S are removed, oldest first
+ *   3. the partition's writer stores a new first offset, at most S; no other thread may write the state, which also holds the WAL ticket
+ *   4. the segments below that offset are removed, oldest first
  *
  * After step 2, all live state below S is repeated above it, and commits at or above S are kept. Copies left by an interrupted step 2 are
  * harmless duplicates.
@@ -53,7 +56,7 @@ export function readCursorLog(
 ): void {
   const from = range.from ?? segmentBases(fs.list(directory))[0] ?? range.end
   if (from >= range.end) return
-  const reader = new SegmentReader(fs, directory)
+  const reader = new WalSegmentReader(fs, directory)
   try {
     let region = Region.allocate(READ_CHUNK_BYTES)
     let at = reader.locate(from)
@@ -114,24 +117,29 @@ export function liveCursorCopies(table: CursorTable): CursorEntry[] {
   return [...table.entries()]
 }
 
-/**
- * Step 3. Removes only sealed segments, and returns their number. Each removal is synced before the next, because a power failure could
- * otherwise leave a hole between segments, which recovery treats as corruption.
- */
-export function trimCursorLog(fs: FileSystem, directory: string, before: number): number {
+/** The offset that step 3 stores. Undefined if no sealed segment ends at or below `before`. */
+export function firstOffsetAfterTrim(fs: FileSystem, directory: string, before: number): number | undefined {
   const names = new Set(fs.list(directory))
   const bases = segmentBases([...names])
   let count = 0
   // Stop at a segment that the sync thread is still sealing. The next trim removes that segment.
   while (count + 1 < bases.length && bases[count + 1] <= before && names.has(indexFileName(bases[count]))) count++
-  if (count === 0) return 0
-  // Store the new first offset before removing files, as every trim does. Missing segments above that offset count as data loss.
-  writeState(fs, directory, { offsetFirst: Math.max(loadState(fs, directory).offsetFirst, bases[count]) })
+  return count === 0 ? undefined : bases[count]
+}
+
+/**
+ * Step 4. Returns the number of removed segments. Each removal is synced before the next, because a power failure could otherwise leave a
+ * hole between segments, which recovery treats as corruption.
+ */
+export function trimCursorLog(fs: FileSystem, directory: string): number {
+  const { offsetFirst } = loadState(fs, directory)
+  const bases = segmentBases(fs.list(directory))
+  const count = countTrimmed(bases, bases.length - 1, offsetFirst)
   for (const base of bases.slice(0, count)) {
     // A crash may leave only the segment or only its index. Recovery handles both: it seals a segment without an index, and treats an index
     // before the first segment as left over from a trim.
-    fs.remove(path.join(directory, segmentFileName(base)))
-    fs.remove(path.join(directory, indexFileName(base)))
+    removeIfExists(fs, path.join(directory, segmentFileName(base)))
+    removeIfExists(fs, path.join(directory, indexFileName(base)))
     fs.syncDirectory(directory)
   }
   return count

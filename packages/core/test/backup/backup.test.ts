@@ -3,7 +3,7 @@ import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { type BackupReport, backupLog } from '#core/backup/backup-log.js'
 import { CursorTable, encodeCursor } from '#core/cursor/cursor.js'
-import { liveCursorCopies, readCursorLog, trimCursorLog } from '#core/cursor/cursor-store.js'
+import { liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import { ensureLogId, LOG_ID_FILE } from '#core/log/log-id.js'
 import { loadRegistry, registerProducer } from '#core/log/producers/producer-registry.js'
@@ -15,6 +15,7 @@ import { repairPartition } from '#core/verify/repair-partition.js'
 import { verifyLog } from '#core/verify/verify-log.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
 import { compressAll } from '../support/compressed.js'
+import { trimCursorsBefore } from '../support/cursor-trim.js'
 import { appendKeyed, compact, readKeyed } from '../support/keyed.js'
 import { append, openPartition, readValues, refusal, reopenedValues } from '../support/partition.js'
 import { readOver } from '../support/read-over.js'
@@ -362,7 +363,7 @@ describe('a backup', () => {
     const before = log.offsetNext
     commit('idle', 5, 0)
     commit('busy', 19, before - 1)
-    expect(trimCursorLog(disk, cursors, before)).toBeGreaterThan(0)
+    expect(trimCursorsBefore(disk, cursors, before)).toBeGreaterThan(0)
     while (!running.next().done);
     const table = new CursorTable()
     const copy = path.join(target, '__cursors/0')

@@ -1,12 +1,13 @@
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { type CursorEntry, CursorTable, encodeCursor } from '#core/cursor/cursor.js'
-import { liveCursorCopies, readCursorLog, trimCursorLog } from '#core/cursor/cursor-store.js'
+import { liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
 import { segmentBases } from '#core/segment/segment-name.js'
 import type { FileSystem } from '#core/storage/file-system.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
+import { trimCursorsBefore } from '../support/cursor-trim.js'
 import { openPartition } from '../support/partition.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 import { strideOf } from '../support/stride.js'
@@ -43,7 +44,7 @@ class Story {
     this.#readTo = end
     during()
     this.#append(liveCursorCopies(this.#table).map((entry) => encodeCursor(entry, entry.version)))
-    trimCursorLog(this.#fs, this.#log.directory, end)
+    trimCursorsBefore(this.#fs, this.#log.directory, end)
   }
 
   close(): void {
@@ -164,9 +165,9 @@ describe('a cursor log', () => {
     for (let commit = 0; commit < 60; commit++) story.commit('g', commit)
     const bases = segmentBases(fs.list(directory))
     expect(bases.length).toBeGreaterThan(2)
-    expect(trimCursorLog(fs, directory, bases[1] - 1)).toBe(0)
-    expect(trimCursorLog(fs, directory, bases[1])).toBe(1)
-    expect(trimCursorLog(fs, directory, Number.MAX_SAFE_INTEGER)).toBe(bases.length - 2)
+    expect(trimCursorsBefore(fs, directory, bases[1] - 1)).toBe(0)
+    expect(trimCursorsBefore(fs, directory, bases[1])).toBe(1)
+    expect(trimCursorsBefore(fs, directory, Number.MAX_SAFE_INTEGER)).toBe(bases.length - 2)
     expect(segmentBases(fs.list(directory))).toEqual([bases.at(-1)])
     story.close()
     expect(found(fs, directory)).toEqual(new Map([['g', 59]]))

@@ -2,7 +2,6 @@
 
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { trimCursorLog } from '#core/cursor/cursor-store.js'
 import { offsetEndOfIndex } from '#core/format/index-file.js'
 import { WATERMARKS_FILE } from '#core/format/watermarks-file.js'
 import { beginPartition } from '#core/log/begin-partition.js'
@@ -22,6 +21,7 @@ import { loadIndex, loadSegmentHeader } from '#core/segment/seal.js'
 import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { publishFile, readWholeFile } from '#core/storage/publish-file.js'
 import { verifyLog } from '#core/verify/verify-log.js'
+import { trimCursorsBefore } from '../support/cursor-trim.js'
 import { appendKeyed, compact } from '../support/keyed.js'
 import { openPartition, readValues, refusal, START_MS } from '../support/partition.js'
 import { checkPowerFailures } from '../support/power-failures.js'
@@ -79,7 +79,7 @@ describe('a power failure in a partition', () => {
     const disk = written()
     checkPowerFailures(
       disk,
-      () => expect(trimCursorLog(disk, PARTITION, 6)).toBe(3),
+      () => expect(trimCursorsBefore(disk, PARTITION, 6)).toBe(3),
       (after) => expect(basesOf(after)).toEqual(BASES.slice(-basesOf(after).length)),
     )
   })

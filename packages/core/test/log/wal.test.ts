@@ -103,6 +103,22 @@ describe('a write-ahead log', () => {
     expect(fixture.wal.tickets).toBe(8)
   })
 
+  it.each([
+    ['are admitted if one request in four is shared', true, 4, 2],
+    ['stay outside, also the quiet one, if one request in ten is shared', true, 10, 0],
+    ['stay outside if their thread can sync both at once', false, 1, 0],
+  ])('two partitions %s', (_what, isBlocking, period, tickets) => {
+    const fixture = start(2, { scoreToEnter: undefined, isBlocking })
+    for (let round = 0; round < 200; round++) {
+      const waiting = fixture.partitions.slice(0, round % period === 0 ? 2 : 1)
+      for (const partition of waiting) partition.append('a')
+      for (const partition of waiting) partition.log!.wal!.requestSync()
+      for (const partition of waiting) partition.syncSegments()
+      fixture.wait()
+    }
+    expect(fixture.wal.tickets).toBe(tickets)
+  })
+
   it('writes only a few tickets in one turn', () => {
     const fixture = start(60)
     const syncs = syncsDuring(fixture.fs, () => fixture.round())

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { type CursorKey, CursorTable, encodeCursor, placeCursor } from '#core/cursor/cursor.js'
-import { liveCursorCopies, readCursorLog, trimCursorLog } from '#core/cursor/cursor-store.js'
+import { liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
 import { changedCursors } from '#core/cursor/group-change.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
+import { trimCursorsBefore } from '../support/cursor-trim.js'
 import type { SimulatedDisk } from '../support/simulated-disk.js'
 import { type CursorModel, type Model, PartitionModel, type TopicModel } from './model.js'
 import { PartitionInUse } from './partition-in-use.js'
@@ -173,7 +174,7 @@ export class CursorsInUse {
     const before = this.#readTo!
     this.#table.forget((key) => this.#isDead(key))
     this.#append(liveCursorCopies(this.#table).map((entry) => encodeCursor(entry, entry.version)))
-    trimCursorLog(this.partition.options.disk, this.partition.log!.directory, before)
+    trimCursorsBefore(this.partition.options.disk, this.partition.log!.directory, before)
   }
 }
 

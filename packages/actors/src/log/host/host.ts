@@ -37,7 +37,7 @@ import type {
 } from '../client/calls.js'
 import type { GroupChange, JoinRequest, KafkaGroupRequest, Membership, Release } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
-import type { TopicPlace } from '../client/place.js'
+import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import { type GroupHost, GroupService } from '../groups/coordinator/group-service.js'
 import { Maintenance } from '../maintenance/maintenance.js'
@@ -484,9 +484,12 @@ export class Host implements LogHost, GroupHost {
     return this.#pool.store.readCursors(directory, from, end)
   }
 
-  async trimCursors(directory: string, before: number): Promise<void> {
+  async trimCursors(place: PartitionPlace, before: number): Promise<void> {
+    const offsetFirst = await this.#pool.store.cursorsFirstOffset(place.directory, before)
+    if (offsetFirst === undefined) return
     try {
-      await this.#pool.store.trimCursors(directory, before)
+      await this.#partitions.raiseFirstOffset(place, offsetFirst)
+      await this.#pool.store.trimCursors(place.directory)
     } finally {
       this.#store?.notify({ type: 'partition', topic: CURSOR_TOPIC, partition: 0 })
     }

@@ -4,7 +4,6 @@ import { lastOpenings, pushAll } from '@walrus-log/core'
 import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
-import { CURSOR_TOPIC } from '../groups/coordinator/cursor-log.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import { SharedPartition } from '../shared/shared-partition.js'
@@ -170,8 +169,6 @@ export class OpenPartitions {
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
         producers,
         leaseEpochMin,
-        // Keep the cursor log out of the write-ahead log, because it is trimmed by the reader pool and not by its writer.
-        avoidsWal: config.name === CURSOR_TOPIC,
         isScratch: this.#store?.isScratch,
       })
     } catch (error) {

@@ -11,6 +11,7 @@ import {
   ensureReserve,
   type FileSystem,
   findOwner,
+  firstOffsetAfterTrim,
   type KnownTimes,
   type LocalRetention,
   liveCursorCopies,
@@ -69,7 +70,8 @@ export interface NamespaceCalls extends OpeningCalls {
   partitionSize(directory: string, openBaseOffset: number, openBytes: number): PartitionSize
   readBatches(request: BatchesRequest): BatchesReply
   readCursors(directory: string, from: number | undefined, end: number): CursorEntry[]
-  trimCursors(directory: string, before: number): void
+  cursorsFirstOffset(directory: string, before: number): number | undefined
+  trimCursors(directory: string): void
   noteEvictions(topic: string, results: OpeningResult[]): void
   /** Applies retention or a trim; see `forget-task.ts`. */
   forget(request: ForgetRequest): ForgetReply
@@ -113,7 +115,8 @@ export function namespaceCalls(fs: FileSystem, directory: string): NamespaceCall
       return liveCursorCopies(table)
     },
     noteEvictions: (topic, results) => noteEvictions(fs, path.join(directory, topic), results),
-    trimCursors: (partition, before) => void trimCursorLog(fs, partition, before),
+    cursorsFirstOffset: (partition, before) => firstOffsetAfterTrim(fs, partition, before),
+    trimCursors: (partition) => void trimCursorLog(fs, partition),
     forget: (request) => forget(fs, request),
     cleanedOffset: (topic, partition) => cleanedOffset(fs, topics.partitionDirectory(topic, partition)),
     compact: (request) => compactPass(fs, request),

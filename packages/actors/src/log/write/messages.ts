@@ -19,8 +19,6 @@ export interface PartitionAssignment extends WriterPartition {
   watermark: WatermarkPlace
   /** See `PartitionLogOptions`. */
   leaseEpochMin?: number
-  /** The partition must not use the write-ahead log, because another thread writes its `partition.state`, where the ticket is kept. */
-  avoidsWal?: boolean
   /** The directory does not outlive the process, so `'store'` needs no local sync. */
   isScratch?: boolean
 }

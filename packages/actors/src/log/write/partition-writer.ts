@@ -98,8 +98,7 @@ export class PartitionWriter {
 
   /** Recovers the partition's files. `resume` means that its previous writer died in this process. */
   open(resume: boolean): void {
-    const { directory, avoidsWal } = this.assignment
-    if (!avoidsWal) this.#files.wal = { wal: this.#context.wal.of(directory), owner: this.#wal }
+    this.#files.wal = { wal: this.#context.wal.of(this.assignment.directory), owner: this.#wal }
     // A restarted writer finds the flag already set. If a change of durability was interrupted, the host resends it.
     if (!resume) this.#progress.setAwaitsStore(this.assignment.durability === 'store')
     if (resume && this.shared.isTruncateWanted) {

@@ -107,7 +107,7 @@ export class Wal {
     assert(options.writer >= 0 && options.writer < WAL_WRITERS_MAX, 'a ticket can name its writer')
     this.#options = options
     this.#files = new WalAppender(options.fs, options.directory, options.writer)
-    this.#admission = new WalAdmission(options.scoreToEnter ?? SCORE_TO_ENTER)
+    this.#admission = new WalAdmission(options.scoreToEnter ?? SCORE_TO_ENTER, options.isBlocking)
     this.#forMembers = {
       request: (member) => this.#request(member),
       add: (ticket, segment, position, length, views) => this.#add(ticket, segment, position, length, views),

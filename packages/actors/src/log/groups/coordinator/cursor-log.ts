@@ -14,7 +14,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { LogClient } from '../../client/log-client.js'
-import type { TopicPlace } from '../../client/place.js'
+import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { highWatermark } from '../../read/reader.js'
 import { readFirstOffset } from '../../shared/shared-partition.js'
 import { CursorWriter } from '../cursor-writer.js'
@@ -24,7 +24,7 @@ export { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST }
 /** File operations that the host runs on threads that may block. */
 export interface CursorFiles {
   readCursors(directory: string, from: number | undefined, end: number): Promise<CursorEntry[]>
-  trimCursors(directory: string, before: number): Promise<void>
+  trimCursors(place: PartitionPlace, before: number): Promise<void>
 }
 
 /** The host's view of the cursor log: reads it on demand and compacts it. Owned by the host's thread. */
@@ -83,7 +83,7 @@ export class CursorLog {
       // List the topics only now, so that the list includes the topic of every cursor that has been read.
       this.table.forget(await deadKeys())
       await this.#cursorWriter().copy(liveCursorCopies(this.table))
-      await this.#files.trimCursors(partition.directory, before)
+      await this.#files.trimCursors(partition, before)
       this.compactAt = highWatermark(this.#client, partition) + commitsMax(this.table)
       return this.compactAt
     })
