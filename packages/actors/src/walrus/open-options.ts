@@ -32,6 +32,8 @@ export type FilledOpenOptions = z.Filled<typeof openOptions>
 
 export function checkOpenOptions(options: OpenOptions): FilledOpenOptions {
   const filled = checkOptions(openOptions(), options)
+  // The owner receives all records on one thread, so more writers would add little but syncs.
+  if (filled.shared !== false && options?.writerThreadsMax === undefined) filled.writerThreadsMax = 1
   const { store } = filled
   if (typeof store !== 'object' || typeof store?.credentials !== 'function') return filled
   // It would otherwise run for ever in the async context of the request that opened the log.

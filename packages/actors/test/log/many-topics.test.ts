@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { checkOpenOptions, type OpenOptions } from '#actors/walrus/open-options.js'
 import { openFilesBelow, openLog, readValues, temporaryDirectory } from './fixture.js'
 import { writerThreads } from './writer-threads.js'
 
@@ -50,6 +51,12 @@ test('topics and named producers that are opened concurrently are created once a
     expect(await walrus.topics()).toHaveLength(30)
     await walrus.close()
   }
+})
+
+test('a shared log has one writer, unless it is given more', () => {
+  const writersOf = (options: OpenOptions): number => checkOpenOptions(options).writerThreadsMax
+  expect([writersOf({ shared: true }), writersOf({ shared: { timeoutMs: 5000 } })]).toEqual([1, 1])
+  expect(writersOf({ shared: true, writerThreadsMax: 3 })).toBe(3)
 })
 
 test('a topic with periodic syncs is not synced while it is idle', async () => {

@@ -169,6 +169,7 @@ export class OpenPartitions {
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
         producers,
         leaseEpochMin,
+        isRelayed: this.#options.owned !== undefined,
         isScratch: this.#store?.isScratch,
       })
     } catch (error) {

@@ -79,7 +79,10 @@ export type LogOptions = {
    * appends have lower latency, but block the thread during disk I/O. Default: `'threads'`.
    */
   writers?: 'threads' | 'inline' | undefined
-  /** The maximum number of writer threads. Further partitions share them. Default: one per core, within a container's limits. */
+  /**
+   * The maximum number of writer threads. Further partitions share them. Default: one per core, within a container's limits; with `shared`,
+   * one, so that all partitions can share their syncs.
+   */
   writerThreadsMax?: number | undefined
   /** The memory reserved for records on their way to the writers, in bytes. Unused pages take no physical memory. Default: 512 MiB. */
   laneBytesMax?: number | undefined

@@ -19,6 +19,8 @@ export interface PartitionAssignment extends WriterPartition {
   watermark: WatermarkPlace
   /** See `PartitionLogOptions`. */
   leaseEpochMin?: number
+  /** All batches come through the thread of a shared log's owner, so the writer does not spin for the next one. */
+  isRelayed?: boolean
   /** The directory does not outlive the process, so `'store'` needs no local sync. */
   isScratch?: boolean
 }

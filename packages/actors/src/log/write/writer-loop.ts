@@ -92,6 +92,8 @@ export class WriterLoop {
   readonly #acknowledgements: Acknowledgements
   /** Whether the writer has run a sync itself since it last slept. If so, the producer that waited for the sync may soon append again. */
   #hasSynced = false
+  /** See `PartitionAssignment.isRelayed`. It is the same for all partitions of a log. */
+  #isRelayed = false
   #controlSeen = 0
   readonly #methods: Omit<WriterCalls, 'stop'> & StateCalls = {
     open: (assignment) => this.#open(assignment, false),
@@ -164,7 +166,7 @@ export class WriterLoop {
     for (;;) {
       if (this.turn()) continue
       if (this.isStopping) break
-      if (this.#hasSynced) {
+      if (this.#hasSynced && !this.#isRelayed) {
         const isSpinWorthwhile = misses < SPIN_MISSES_MAX || misses % SPIN_MISSES_MAX === 0
         misses = isSpinWorthwhile && spinForWork(hasWork) ? 0 : misses + 1
         if (misses === 0) continue
@@ -352,6 +354,7 @@ export class WriterLoop {
 
   #open(assignment: PartitionAssignment, resume: boolean): void {
     const partition = new PartitionWriter(this.#context, assignment)
+    this.#isRelayed = assignment.isRelayed === true
     if (resume) partition.shared.resetSealed()
     this.#context.watermarks.add(assignment.slot, assignment.watermark)
     partition.open(resume)
