@@ -13,7 +13,7 @@ import { promisify } from 'node:util'
  */
 
 /** Budgets include headroom: 3 % for calls, 5 % for bytes, and less than 1 for small counts. @type {Record<string, Costs>} */
-export const BUDGETS = {
+export const ONE_THREAD_BUDGETS = {
   send: { calls: 3.5, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
   append: { calls: 46.1, bytes: 1400, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
   'topic-append': {
@@ -39,17 +39,36 @@ export const BUDGETS = {
   },
 }
 
-/** @param {string} build the root of a built tree @param {string} name @returns {Promise<Costs>} */
+/**
+ * One job in a shared log, from its append to its commit, in all threads of all processes. `socketMessages`: writes to sockets.
+ * `threadMessages`: messages and wake-ups sent to other threads. `poolTasks`: tasks of the reader pool.
+ *
+ * @type {Record<string, Record<'socketMessages' | 'threadMessages' | 'syncs' | 'poolTasks', number>>}
+ */
+export const SHARED_LOG_BUDGETS = {
+  'shared-job': { socketMessages: 6, threadMessages: 15, syncs: 2, poolTasks: 1 },
+  'owner-job': { socketMessages: 0, threadMessages: 15, syncs: 2, poolTasks: 1 },
+}
+
+/** @type {Record<string, Record<string, number>>} */
+export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...SHARED_LOG_BUDGETS }
+
+/** @param {string} build the root of a built tree @param {string} name @returns {Promise<Record<string, number>>} */
 export async function costsOf(build, name) {
-  const program = fileURLToPath(new URL('./hot-path-costs.mjs', import.meta.url))
-  const { stdout } = await promisify(execFile)(process.execPath, ['--no-opt', '--no-maglev', program, build, name])
+  /** @param {string} file */
+  const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url))
+  const program =
+    name in SHARED_LOG_BUDGETS
+      ? [pathOf('./shared-log-costs.mjs')]
+      : ['--no-opt', '--no-maglev', pathOf('./hot-path-costs.mjs')]
+  const { stdout } = await promisify(execFile)(process.execPath, [...program, build, name])
   return JSON.parse(stdout)
 }
 
-/** One line for each quantity that is over its budget. @param {string} name @param {Costs} costs */
+/** One line for each quantity that is over its budget. @param {string} name @param {Record<string, number>} costs */
 export function overBudget(name, costs) {
   return Object.entries(BUDGETS[name])
-    .map(([quantity, budget]) => ({ quantity, budget, cost: costs[/** @type {keyof Costs} */ (quantity)] }))
+    .map(([quantity, budget]) => ({ quantity, budget, cost: costs[quantity] }))
     .filter(({ budget, cost }) => !(cost <= budget))
     .map(({ quantity, budget, cost }) => `${quantity}: ${+cost.toPrecision(4)} is over the budget of ${budget}`)
 }
