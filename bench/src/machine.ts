@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Load from outside this process, as fractions of the total CPU time of all cores. */
@@ -48,6 +48,37 @@ function readTimes(): { busy: number; stolen: number; total: number } | undefine
     .map(Number)
   const busy = user + nice + system + interrupts + softInterrupts
   return { busy, stolen, total: busy + idle + ioWait + stolen }
+}
+
+export interface ThreadUsage {
+  /** CPU time. */
+  nanoseconds: number
+  /** How often the thread was put on a core. */
+  switches: number
+}
+
+/** Returns a function that reports what each thread of the process has used since this call. Linux only. */
+export function threadUsageSince(processId: number): () => ThreadUsage[] {
+  const before = readThreadUsage(processId)
+  return () =>
+    Array.from(readThreadUsage(processId), ([thread, { nanoseconds, switches }]) => ({
+      nanoseconds: nanoseconds - (before.get(thread)?.nanoseconds ?? 0),
+      switches: switches - (before.get(thread)?.switches ?? 0),
+    }))
+}
+
+function readThreadUsage(processId: number): Map<string, ThreadUsage> {
+  const usage = new Map<string, ThreadUsage>()
+  for (const thread of readdirSync(`/proc/${processId}/task`)) {
+    try {
+      const text = readFileSync(`/proc/${processId}/task/${thread}/schedstat`, 'utf8')
+      const [nanoseconds, , switches] = text.split(' ').map(Number)
+      usage.set(thread, { nanoseconds, switches })
+    } catch {
+      // The thread has exited since it was listed.
+    }
+  }
+  return usage
 }
 
 export function formatDisturbance({ others, stolen }: Disturbance): string {

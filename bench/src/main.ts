@@ -23,6 +23,7 @@ async function main(): Promise<void> {
     rounds,
     scale,
     profiler,
+    earlier: chosen.earlier,
     progress,
     patience: new Patience(chosen.patience, progress),
   }

@@ -1,6 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { connect } from 'node:net'
@@ -73,19 +72,6 @@ export class ServedCluster {
   async end(): Promise<void> {
     for (const id of [...this.nodes.keys()]) await this.kill(id)
   }
-}
-
-/** CPU time in nanoseconds, by thread. Linux only. */
-export function threadTimes(processId: number): Map<string, number> {
-  const times = new Map<string, number>()
-  for (const thread of readdirSync(`/proc/${processId}/task`)) {
-    try {
-      times.set(thread, Number.parseInt(readFileSync(`/proc/${processId}/task/${thread}/schedstat`, 'utf8'), 10))
-    } catch {
-      // The thread has exited since it was listed.
-    }
-  }
-  return times
 }
 
 /** The timeout is long, so that a busy machine slows a run down without failing it. */

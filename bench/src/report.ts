@@ -55,6 +55,18 @@ export function formatProfile({ thread, seconds, functions }: ThreadProfile): st
   return [`${thread}: ${seconds.toFixed(2)} s`, ...lines].join('\n')
 }
 
+/** A table for a benchmark page. All but the first `labels` columns are aligned right. */
+export function formatMarkdownTable(headings: string[], rows: string[][], labels = 1): string {
+  const rule = headings.map((_, column) => (column < labels ? '---' : '---:'))
+  return [headings, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
+}
+
+/** A ratio for a benchmark page, with its range unless it compares latencies. */
+export function formatRatioCell({ ratio, spread, unit, reached }: Figure): string {
+  const range = unit === 'ms' ? '' : ` (${spread!.map(formatRatio).join(' to ')})`
+  return `${formatRatio(ratio!)}${range}${reached === false ? ', **missed**' : ''}`
+}
+
 export function formatList(cases: readonly Case[]): string {
   const width = Math.max(...cases.map(({ name }) => name.length))
   return cases.map(({ name, about }) => `${name.padEnd(width)}  ${about}`).join('\n')

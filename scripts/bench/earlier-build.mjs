@@ -1,9 +1,9 @@
-// Builds an earlier release or commit, for the tests in packages/cluster/test/released and for `npm run bench:release`.
+// Builds an earlier release or commit, for the tests in packages/cluster/test/released and for the benchmarks.
 
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { root } from '../prepare.mjs'
 
 /** The commit of each release, oldest first. @type {Record<string, string>} */
@@ -43,4 +43,13 @@ export function buildEarlier(earlier) {
   run(directory, 'tar', '-xf', 'tree.tar')
   run(directory, process.execPath, 'scripts/build.mjs')
   return directory
+}
+
+/** The benchmarks accept only a built directory for `--earlier`, so this replaces a version or a commit. @param {string[]} given */
+export function withEarlierBuilt(given) {
+  const words = given.flatMap((word) => /^(--earlier)=(.*)$/.exec(word)?.slice(1) ?? [word])
+  const at = words.indexOf('--earlier') + 1
+  if (at > 0 && at < words.length && !existsSync(resolve(process.env['INIT_CWD'] ?? '.', words[at])))
+    words[at] = buildEarlier(words[at])
+  return words
 }

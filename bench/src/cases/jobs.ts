@@ -2,7 +2,7 @@ import { atLeast, type Figure, figureOf, median } from '../figure.js'
 import type { Child } from '../peers/run/child.js'
 import type { JobEngineName, JobOptions } from '../queues/job-engines.js'
 import { preparePlace } from '../queues/place.js'
-import { formatNumber, formatRatio } from '../report.js'
+import { formatMarkdownTable, formatNumber, formatRatioCell } from '../report.js'
 import { runRounds, type Samples } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { JobSteps } from '../workers/jobs-process.js'
@@ -67,21 +67,10 @@ function figuresOf(columns: Record<string, Samples>, [ours, peer]: string[]): Fi
   )
 }
 
-function ratioCell({ ratio, spread, unit, reached }: Figure): string {
-  const range = unit === 'ms' ? '' : ` (${spread!.map(formatRatio).join(' to ')})`
-  return `${formatRatio(ratio!)}${range}${reached === false ? ', **missed**' : ''}`
-}
-
 /** The tables of docs/internals/benchmarks-features.md. */
 function formatMarkdown(columns: Record<string, Samples>): string {
   const table = (heading: string, rows: string[][]): string =>
-    [
-      [heading, 'single adds', 'bulk adds', 'backlog', 'append to start, p50', 'p99'],
-      ['---', ...Object.keys(columns).map(() => '---:')],
-      ...rows,
-    ]
-      .map((cells) => `| ${cells.join(' | ')} |\n`)
-      .join('')
+    formatMarkdownTable([heading, 'single adds', 'bulk adds', 'backlog', 'append to start, p50', 'p99'], rows)
   const values = Object.entries(CONTENDERS).map(([name, { title }]) => [
     title,
     ...Object.entries(columns).map(
@@ -90,7 +79,7 @@ function formatMarkdown(columns: Record<string, Samples>): string {
   ])
   const ratios = PAIRS.map((pair) => [
     pair.map((name) => CONTENDERS[name].title).join(' / '),
-    ...figuresOf(columns, pair).map(ratioCell),
+    ...figuresOf(columns, pair).map(formatRatioCell),
   ])
   return `\n${table('queue', values)}\n${table('ratio', ratios)}`
 }

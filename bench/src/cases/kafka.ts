@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { atLeast, atMost, type Figure, figureOf, type Target } from '../figure.js'
 import { ask, type Broker, startKafka, startListener } from '../kafka/brokers.js'
 import { PerformanceTools } from '../kafka/performance-tools.js'
-import { threadTimes } from '../nodes.js'
+import { threadUsageSince } from '../machine.js'
 import { runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
@@ -49,9 +49,9 @@ interface Run {
 type Brokers = Record<(typeof SIDES)[number], Broker>
 
 async function loadOn({ pid }: Broker, count: number, work: () => Promise<number>): Promise<Load> {
-  const before = threadTimes(pid)
+  const usage = threadUsageSince(pid)
   const perSecond = await work()
-  const nanos = [...threadTimes(pid)].reduce((sum, [thread, time]) => sum + time - (before.get(thread) ?? 0), 0)
+  const nanos = usage().reduce((sum, { nanoseconds }) => sum + nanoseconds, 0)
   return { perSecond, microsPerRecord: nanos / 1000 / count }
 }
 

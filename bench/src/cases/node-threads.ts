@@ -1,7 +1,8 @@
 import { join } from 'node:path'
 import type { Walrus } from '@walrus-log/actors'
 import { atMost, type Figure, figureOf } from '../figure.js'
-import { type ServedCluster, threadTimes, withCluster } from '../nodes.js'
+import { threadUsageSince } from '../machine.js'
+import { type ServedCluster, withCluster } from '../nodes.js'
 import { type Settings, scaled } from '../settings.js'
 import { makeValues } from '../values.js'
 import type { Case } from './case.js'
@@ -33,7 +34,7 @@ async function loadOf(walrus: Walrus, { processIds }: ServedCluster): Promise<Ru
   const producers = Array.from({ length: PARTITIONS }, (_, partition) => topic.producer({ partition }))
   const values = makeValues(RECORD_BYTES)
   return async (ms) => {
-    const before = processIds.map(threadTimes)
+    const meters = processIds.map(threadUsageSince)
     const startMs = performance.now()
     let count = 0
     await Promise.all(
@@ -46,9 +47,7 @@ async function loadOf(walrus: Walrus, { processIds }: ServedCluster): Promise<Ru
       }),
     )
     const seconds = (performance.now() - startMs) / 1000
-    const spent = processIds.map((id, node) =>
-      [...threadTimes(id)].map(([thread, time]) => time - (before[node].get(thread) ?? 0)),
-    )
+    const spent = meters.map((usage) => usage().map(({ nanoseconds }) => nanoseconds))
     return {
       perSecond: count / seconds,
       cpuMicroseconds: sum(spent.flat()) / 1000 / count,

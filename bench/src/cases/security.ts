@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Walrus } from '@walrus-log/actors'
 import { atLeast, type Figure, figureOf } from '../figure.js'
-import { COMMAND, type ServedCluster, threadTimes, withCluster } from '../nodes.js'
+import { threadUsageSince } from '../machine.js'
+import { COMMAND, type ServedCluster, withCluster } from '../nodes.js'
 import { runWarmRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import { makeValues } from '../values.js'
@@ -74,9 +75,8 @@ async function loadOf(ms: number, work: (isInTime: () => boolean) => Promise<num
 
 /** Starts a CPU clock. The returned function reports the microseconds that the nodes and this process have used since. Requires /proc. */
 function startCpuClock({ processIds }: ServedCluster): () => number {
-  const times = (): Map<string, number> => new Map([process.pid, ...processIds].flatMap((id) => [...threadTimes(id)]))
-  const before = times()
-  return () => [...times()].reduce((sum, [thread, time]) => sum + time - (before.get(thread) ?? 0), 0) / 1000
+  const meters = [process.pid, ...processIds].map(threadUsageSince)
+  return () => meters.flatMap((usage) => usage()).reduce((sum, { nanoseconds }) => sum + nanoseconds, 0) / 1000
 }
 
 type Side = [walrus: Walrus, cluster: ServedCluster]

@@ -1,39 +1,119 @@
-import { atLeast, type Figure, figureOf } from '../figure.js'
-import { Team } from '../queues/team.js'
-import { runWarmRounds } from '../rounds.js'
+import { atLeast, atMost, type Figure, figureOf, median } from '../figure.js'
+import type { EngineName } from '../queues/engines.js'
+import { Team, type Turn } from '../queues/team.js'
+import { formatMarkdownTable, formatNumber, formatRatioCell } from '../report.js'
+import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-const PROCESSES = 4
-/** At a few hundred jobs a second, V8 needs this long to optimize the code of all threads. */
-const FIRST_WARM_UP_MS = 15_000
-const WARM_UP_MS = 3000
-const PEERS = ['better-sqlite3', 'bullmq'] as const
+const NAME = 'shared-peers'
+/** SQLite's waiting writers sleep for up to 100 ms, and so finish late. A shorter turn would count that against it. */
+const TURN_MS = 2000
+const TURN_MS_MIN = 100
+/** At a few hundred jobs a second, V8 needs the first warm-up rounds to optimize the code of all threads. */
+const LOADS = [
+  { callers: 1, warmUpRounds: 6, sqliteAim: 1, switchesAim: 5 },
+  { callers: 25, warmUpRounds: 1, sqliteAim: 1.4 },
+  { callers: 250, warmUpRounds: 1, sqliteAim: 1.8 },
+]
+const TITLES: Record<string, string> = {
+  walrus: 'Walrus',
+  earlier: 'Walrus, earlier build',
+  'better-sqlite3': 'better-sqlite3',
+  bullmq: 'BullMQ',
+}
+/** The columns beside the rate. */
+const DETAILS = [
+  { field: 'stallMs', name: 'stall', unit: 'ms', heading: 'longest stall, ms' },
+  { field: 'slowestPercent', name: 'slowest', unit: '%', heading: "slowest process's share, %" },
+  { field: 'switches', name: 'switches', unit: 'switches/job', heading: 'switches per job' },
+  { field: 'cpuMicroseconds', name: 'cpu', unit: 'µs/job', heading: 'CPU µs per job' },
+] as const
+
+type Load = (typeof LOADS)[number]
+/** A team's samples of one field, one for each round. */
+type Results = (team: string, field: keyof Turn) => number[]
+
+/** Each round begins with another team. The warm-up takes turns too, so that no team has rested for longer than the others. */
+async function measure(settings: Settings, teams: Team[], { callers, warmUpRounds }: Load): Promise<Results> {
+  const turns = Object.fromEntries(teams.map(({ name }) => [name, [] as Turn[]]))
+  for (let round = 0; round < warmUpRounds + settings.rounds; round++) {
+    const label = round < warmUpRounds ? 'warm-up' : `round ${round - warmUpRounds + 1}/${settings.rounds}`
+    for (let step = 0; step < teams.length; step++) {
+      const team = teams[(round + step) % teams.length]
+      const turn = await team.turn(callers, scaled(settings, TURN_MS, TURN_MS_MIN))
+      turns[team.name].push(turn)
+      settings.progress(`${NAME}/${callers} ${label}: ${team.name} ${formatNumber(turn.jobsPerSecond)}`)
+    }
+  }
+  return (team, field) => turns[team].slice(warmUpRounds).map((turn) => turn[field])
+}
+
+function rateFigure({ callers, sqliteAim }: Load, results: Results, peer: string): Figure {
+  return figureOf({
+    name: `${NAME}/${callers}-${peer}`,
+    unit: 'jobs/s',
+    against: TITLES[peer],
+    values: results('walrus', 'jobsPerSecond'),
+    baselines: results(peer, 'jobsPerSecond'),
+    target: atLeast(peer === 'better-sqlite3' ? sqliteAim : 1),
+  })
+}
+
+function detailFigures({ callers, switchesAim }: Load, results: Results): Figure[] {
+  return DETAILS.map(({ field, name, unit }) =>
+    figureOf({
+      name: `${NAME}/${callers}-${name}`,
+      unit,
+      against: TITLES['better-sqlite3'],
+      values: results('walrus', field),
+      baselines: results('better-sqlite3', field),
+      on: 'value',
+      ...(field === 'switches' && switchesAim !== undefined && { target: atMost(switchesAim) }),
+    }),
+  )
+}
+
+/** The rows of the table in docs/internals/benchmarks-features.md. */
+function rowsOf(load: Load, results: Results, teams: Team[]): string[][] {
+  return teams.map(({ name }) => [
+    `${load.callers}`,
+    TITLES[name],
+    formatNumber(median(results(name, 'jobsPerSecond'))),
+    name === 'walrus' ? '' : formatRatioCell(rateFigure(load, results, name)),
+    ...DETAILS.map(({ field }) => formatNumber(median(results(name, field)))),
+  ])
+}
 
 export const sharedPeers: Case = {
-  name: 'shared-peers',
+  name: NAME,
   about: 'four processes that append durably and consume, against better-sqlite3 and against BullMQ on Redis',
   isOptional: true,
   async run(settings) {
-    const teams = (['walrus', ...PEERS] as const).map((engine) => ({ engine, team: new Team() }))
-    const figures: Figure[] = []
-    try {
-      for (const { engine, team } of teams) await team.start(settings, engine, PROCESSES)
-      for (const callers of [1, 25, 250]) {
-        const name = `shared-peers/${callers}`
-        const runs = teams.map(({ engine, team }) => [engine, (ms: number) => team.jobsPerSecond(callers, ms)])
-        const samples = await runWarmRounds(
-          settings,
-          name,
-          Object.fromEntries(runs),
-          callers === 1 ? FIRST_WARM_UP_MS : WARM_UP_MS,
-        )
-        const common = { unit: 'jobs/s', values: samples['walrus'], target: atLeast(1) }
-        for (const peer of PEERS)
-          figures.push(figureOf({ ...common, name: `${name}-${peer}`, against: peer, baselines: samples[peer] }))
-      }
-    } finally {
-      await Promise.all(teams.map(({ team }) => team.stop()))
+    const teams: Team[] = []
+    const start = (name: string, engine: EngineName, build?: string): Promise<void> => {
+      const team = new Team(name)
+      teams.push(team)
+      return team.start(settings, engine, build)
     }
-    return figures
+    try {
+      await start('walrus', 'walrus')
+      if (settings.earlier !== undefined) await start('earlier', 'walrus', settings.earlier)
+      for (const peer of ['better-sqlite3', 'bullmq'] as const) await start(peer, peer)
+      const figures: Figure[][] = []
+      const rows: string[][][] = []
+      for (const load of LOADS) {
+        const results = await measure(settings, teams, load)
+        figures.push(
+          teams.slice(1).map(({ name }) => rateFigure(load, results, name)),
+          detailFigures(load, results),
+        )
+        rows.push(rowsOf(load, results, teams))
+      }
+      const headings = ['callers', 'queue', 'jobs/s', 'Walrus / queue', ...DETAILS.map(({ heading }) => heading)]
+      settings.progress(`\n${formatMarkdownTable(headings, rows.flat(), 2)}`)
+      return figures.flat()
+    } finally {
+      await Promise.all(teams.map((team) => team.stop()))
+    }
   },
 }

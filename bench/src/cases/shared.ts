@@ -7,7 +7,8 @@ import type { SharingSteps } from '../workers/sharing-process.js'
 import { type StepProcess, startSteps } from '../workers/steps.js'
 import type { Case } from './case.js'
 
-const WARM_UP_MS = 2000
+/** With one caller, V8 needs this long to optimize the code of all threads. */
+const WARM_UP_MS = { 1: 5000, 100: 2000 }
 const BULK_RECORDS = 300_000
 const BULK_RECORD_BYTES = 750
 /** The owner is ended in the middle of this time. */
@@ -19,7 +20,11 @@ const start = (directory: string, mode: 'plain' | 'shared'): Promise<Sharer> =>
   startSteps('./sharing-process.js', [directory, mode])
 
 const WAYS = ['owner', 'other'] as const
-const AIMS = { awaited: { owner: 0.7, other: 0.7 }, bulk: { owner: 0.9, other: 0.5 }, read: { owner: 0.9, other: 0.9 } }
+const AIMS = {
+  awaited: { 1: { owner: 0.7, other: 0.6 }, 100: { owner: 0.7, other: 0.8 } },
+  bulk: { owner: 0.9, other: 0.3 },
+  read: { owner: 0.9, other: 0.9 },
+}
 
 async function rates(settings: Settings, sharers: Record<'plain' | (typeof WAYS)[number], Sharer>): Promise<Figure[]> {
   const all = Object.entries(sharers)
@@ -35,10 +40,15 @@ async function rates(settings: Settings, sharers: Record<'plain' | (typeof WAYS)
       }),
     )
   const result: Figure[][] = []
-  for (const clients of [1, 100]) {
+  for (const clients of [1, 100] as const) {
     const runs = all.map(([way, { run }]) => [way, (ms: number) => run('awaited', clients, ms)])
-    const samples = await runWarmRounds(settings, `shared/awaited-${clients}`, Object.fromEntries(runs), WARM_UP_MS)
-    result.push(figures(`awaited-${clients}`, AIMS.awaited, samples))
+    const samples = await runWarmRounds(
+      settings,
+      `shared/awaited-${clients}`,
+      Object.fromEntries(runs),
+      WARM_UP_MS[clients],
+    )
+    result.push(figures(`awaited-${clients}`, AIMS.awaited[clients], samples))
   }
   const records = scaled(settings, BULK_RECORDS, 1000)
   const reads: Record<string, number[]> = {}

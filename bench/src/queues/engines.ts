@@ -2,7 +2,8 @@
 
 import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
+import { pathToFileURL } from 'node:url'
+import type * as Entry from '@walrus-log/actors'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
 import { JOBS_AT_ONCE, type Job, type Queue, type QueuePlace } from './queue.js'
 
@@ -10,7 +11,8 @@ const PARTITIONS = 4
 /** SQLite cannot notify another process, so an idle worker polls. */
 const POLL_MS = 5
 
-async function walrus({ directory }: QueuePlace): Promise<Queue> {
+async function walrus({ directory, packages }: QueuePlace): Promise<Queue> {
+  const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
   const log = await Walrus.open(directory, { shared: true })
   const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PARTITIONS })
   return {

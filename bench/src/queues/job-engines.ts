@@ -4,10 +4,6 @@ import { Walrus } from '@walrus-log/actors'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
 import { JOBS_AT_ONCE, type Job, type QueuePlace } from './queue.js'
 
-export interface NumberedJob extends Job {
-  id: number
-}
-
 export interface JobOptions {
   /** Limit each tenant. BullMQ has no such option. */
   hasLimits?: boolean
@@ -17,13 +13,13 @@ export interface JobOptions {
 
 export interface JobQueue {
   /** Resolves when the job is on disk. */
-  add(job: NumberedJob): Promise<unknown>
+  add(job: Job): Promise<unknown>
   /** Resolves when all the jobs are on disk. */
-  addBulk(jobs: NumberedJob[]): Promise<unknown>
+  addBulk(jobs: Job[]): Promise<unknown>
   /** Untimed preparation for draining a backlog. */
   analyze?(): Promise<unknown>
   /** Starts a worker. Resolves to a function that stops it, once its completions are stored. */
-  work(handle: (job: NumberedJob) => void): Promise<() => Promise<unknown>>
+  work(handle: (job: Job) => void): Promise<() => Promise<unknown>>
   /** The number of jobs whose completion is not stored. */
   unfinished(): Promise<number>
   /** Untimed removal of completed jobs. */
@@ -40,7 +36,7 @@ const BOSS_BATCH_JOBS = 1000
 
 async function walrus({ directory }: QueuePlace, { hasLimits, isBatched }: JobOptions): Promise<JobQueue> {
   const log = await Walrus.open(directory)
-  const topic = await log.topic<NumberedJob>('jobs', { codec: 'json', partitions: PARTITIONS, durability: 'disk' })
+  const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PARTITIONS, durability: 'disk' })
   const producer = topic.producer()
   const limits = hasLimits && { parallelPerKey: PARALLEL_PER_TENANT, ratePerSecondPerKey: RATE_PER_SECOND_PER_TENANT }
   return {
@@ -75,7 +71,7 @@ interface BullMq {
   }
   Worker: new (
     name: string,
-    handle: (job: { data: NumberedJob }) => Promise<void>,
+    handle: (job: { data: Job }) => Promise<void>,
     options: object,
   ) => { waitUntilReady(): Promise<unknown>; close(): Promise<void> }
 }
@@ -102,7 +98,7 @@ interface Boss {
   createQueue(name: string, options: object): Promise<unknown>
   send(name: string, job: Job, options: object): Promise<unknown>
   insert(name: string, jobs: { data: Job }[]): Promise<unknown>
-  work(name: string, options: object, handle: (jobs: { data: NumberedJob }[]) => Promise<void>): Promise<unknown>
+  work(name: string, options: object, handle: (jobs: { data: Job }[]) => Promise<void>): Promise<unknown>
   offWork(name: string, options: object): Promise<unknown>
   getDb(): { executeSql(text: string): Promise<{ rows: { count: string }[] }> }
 }

@@ -2,6 +2,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { installNodePackages } from '../peers/peer/node-packages.js'
 import { syncedRedis } from '../peers/peer/redis.js'
+import { THIS_BUILD } from '../peers/peer/walrus-node.js'
 import { type Child, freePort, startServer } from '../peers/run/child.js'
 import { SetUpTools } from '../peers/set-up/tools.js'
 import type { Settings } from '../settings.js'
@@ -18,7 +19,7 @@ export async function preparePlace(
   const tools = new SetUpTools(settings.progress)
   const place = { directory: join(settings.directory, name), port: await freePort(), packages: '' }
   mkdirSync(place.directory)
-  if (engine === 'walrus') return { place }
+  if (engine === 'walrus') return { place: { ...place, packages: THIS_BUILD } }
   if (engine === 'better-sqlite3') return { place: { ...place, packages: await installNodePackages(tools) } }
   place.packages = await tools.prepared('queues', async (cwd) => {
     await tools.run('npm', ['ci', '--no-audit', '--no-fund'], { cwd })

@@ -1,5 +1,6 @@
 /** A job of about 200 bytes. */
 export interface Job {
+  id: number
   tenant: string
   text: string
 }
@@ -16,9 +17,11 @@ export interface QueuePlace {
   directory: string
   /** The server's port on loopback, if there is a server. */
   port: number
-  /** The folder in which the peer's packages are installed. */
+  /** The folder in which the peer's packages are installed, or the root of a build of Walrus. */
   packages: string
 }
 
+/** How many processes use a queue that is shared. */
+export const PROCESSES = 4
 /** How many jobs a worker takes at once. */
 export const JOBS_AT_ONCE = 100

@@ -1,42 +1,104 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { threadUsageSince } from '../machine.js'
 import type { Child } from '../peers/run/child.js'
 import type { Settings } from '../settings.js'
 import type { QueueSteps } from '../workers/queue-process.js'
 import { type StepProcess, startSteps } from '../workers/steps.js'
 import type { EngineName } from './engines.js'
 import { preparePlace } from './place.js'
+import { PROCESSES } from './queue.js'
+import { Tally } from './tally.js'
 
 const POLL_MS = 5
 /** This only guards against a hang. */
 const DRAIN_MS_MAX = 120_000
+/** Time for the workers to store their last completions. */
+const SETTLE_MS = 50
+/** The untimed start of a turn, as a share of its timed run. It absorbs the timers that came due during the pause. */
+const LEAD_IN_SHARE = 0.1
+
+export interface Turn {
+  jobsPerSecond: number
+  /** For each job, in all processes and the server. */
+  switches: number
+  /** Likewise. */
+  cpuMicroseconds: number
+  /** The longest stall of any process's event loop. */
+  stallMs: number
+  /** The jobs that the slowest process added, as a percentage of the fastest one's. */
+  slowestPercent: number
+}
 
 const sum = (counts: number[]): number => counts.reduce((total, count) => total + count, 0)
 
-/** The processes that use one queue, and its server if it has one. */
+/** The processes that use one queue, and its server if it has one. Between turns, all are paused by SIGSTOP and take no CPU time. Linux only. */
 export class Team {
+  readonly name: string
   readonly #processes: StepProcess<QueueSteps>[] = []
+  /** By the process that added the jobs. They span all runs, so that a late repeat is noticed too. */
+  readonly #tallies = Array.from({ length: PROCESSES }, () => new Tally())
   #server: Child | undefined
-  #added = 0
 
-  async start(settings: Settings, engine: EngineName, processes: number): Promise<void> {
-    const { place, server } = await preparePlace(settings, engine, engine)
-    this.#server = server
-    while (this.#processes.length < processes)
-      this.#processes.push(await startSteps('./queue-process.js', [engine, JSON.stringify(place)]))
+  constructor(name: string) {
+    this.name = name
   }
 
-  /** Each process adds jobs for `ms`. The time counts until all of them are handled. */
-  async jobsPerSecond(callers: number, ms: number): Promise<number> {
+  get processIds(): number[] {
+    return [...this.#processes, ...(this.#server === undefined ? [] : [this.#server])].map(({ id }) => id)
+  }
+
+  /** `build` is the root of another build of Walrus. */
+  async start(settings: Settings, engine: EngineName, build?: string): Promise<void> {
+    const { place, server } = await preparePlace(settings, engine, this.name)
+    this.#server = server
+    const words = [engine, JSON.stringify({ ...place, packages: build ?? place.packages })]
+    for (let index = 0; index < PROCESSES; index++)
+      this.#processes.push(await startSteps('./queue-process.js', [...words, `${index}`]))
+    await this.#pause()
+  }
+
+  /** Each process adds jobs for `ms`, and the time counts until all are handled. Throws unless each job has run once. */
+  async turn(callers: number, ms: number): Promise<Turn> {
+    for (const id of this.processIds) process.kill(id, 'SIGCONT')
+    await this.#run(callers, ms * LEAD_IN_SHARE)
+    const turn = await this.#run(callers, ms)
+    await this.#pause()
+    return turn
+  }
+
+  async #pause(): Promise<void> {
+    await sleep(SETTLE_MS)
+    for (const id of this.processIds) process.kill(id, 'SIGSTOP')
+  }
+
+  async #run(callers: number, ms: number): Promise<Turn> {
+    const meters = this.processIds.map(threadUsageSince)
     const startMs = performance.now()
-    const added = sum(await Promise.all(this.#processes.map(({ run }) => run('add', callers, ms))))
-    this.#added += added
-    for (;;) {
-      const handled = sum(await Promise.all(this.#processes.map(({ run }) => run('handled'))))
-      const elapsedMs = performance.now() - startMs
-      if (handled === this.#added) return (added * 1000) / elapsedMs
-      if (handled > this.#added || elapsedMs > DRAIN_MS_MAX)
-        throw new Error(`${handled} of ${this.#added} jobs were handled`)
-      await sleep(POLL_MS)
+    const added = await Promise.all(this.#processes.map(({ run }) => run('add', callers, ms)))
+    const jobs = sum(added)
+    const handled = async () => sum(await Promise.all(this.#processes.map(({ run }) => run('handled'))))
+    while ((await handled()) < jobs && performance.now() - startMs < DRAIN_MS_MAX) await sleep(POLL_MS)
+    const seconds = (performance.now() - startMs) / 1000
+    const threads = meters.flatMap((usage) => usage())
+    const stallsMs = await Promise.all(this.#processes.map(({ run }) => run('stallMs')))
+    await this.#verify(added)
+    return {
+      jobsPerSecond: jobs / seconds,
+      switches: sum(threads.map(({ switches }) => switches)) / jobs,
+      cpuMicroseconds: sum(threads.map(({ nanoseconds }) => nanoseconds)) / 1000 / jobs,
+      stallMs: Math.max(...stallsMs),
+      slowestPercent: (100 * Math.min(...added)) / Math.max(...added),
+    }
+  }
+
+  async #verify(added: number[]): Promise<void> {
+    for (const [index, jobs] of added.entries()) for (let job = 0; job < jobs; job++) this.#tallies[index].add()
+    for (const { run } of this.#processes)
+      for (const id of await run('takeHandledIds')) this.#tallies[id % PROCESSES].start(Math.floor(id / PROCESSES))
+    try {
+      for (const tally of this.#tallies) tally.check()
+    } catch (cause) {
+      throw new Error(`${this.name}: ${(cause as Error).message}`, { cause })
     }
   }
 

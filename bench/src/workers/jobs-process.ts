@@ -1,7 +1,8 @@
 // A process that adds jobs to a queue and handles them with an empty function. Each step has its own worker, and verifies its jobs.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { JOB_ENGINES, type JobEngineName, type NumberedJob } from '../queues/job-engines.js'
+import { JOB_ENGINES, type JobEngineName } from '../queues/job-engines.js'
+import type { Job } from '../queues/queue.js'
 import { Tally } from '../queues/tally.js'
 import { answerSteps } from './steps.js'
 
@@ -23,7 +24,7 @@ const queue = await JOB_ENGINES[engine as JobEngineName](JSON.parse(place), JSON
 let tally = new Tally()
 const latenciesMs: number[] = []
 
-function nextJob(): NumberedJob {
+function nextJob(): Job {
   const id = tally.add()
   return { id, tenant: `tenant ${id % TENANTS}`, text: TEXT }
 }

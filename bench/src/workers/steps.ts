@@ -1,26 +1,36 @@
 // A child process that runs named steps for its parent, one at a time.
 
-import { fork } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 
 type Steps = Record<string, (...args: never[]) => Promise<unknown>>
 
 export interface StepProcess<Known extends Steps> {
-  run<Name extends keyof Known>(name: Name, ...args: Parameters<Known[Name]>): Promise<number>
+  id: number
+  run<Name extends keyof Known>(name: Name, ...args: Parameters<Known[Name]>): Promise<Awaited<ReturnType<Known[Name]>>>
   kill(): Promise<void>
 }
+
+/** These are killed when the parent exits, because a paused process would not notice that. */
+const running = new Set<ChildProcess>()
+process.on('exit', () => {
+  for (const child of running) child.kill('SIGKILL')
+})
 
 /** Resolves once `file`, in this folder, has called `answerSteps`. */
 export async function startSteps<Known extends Steps>(file: string, words: string[]): Promise<StepProcess<Known>> {
   const child = fork(new URL(file, import.meta.url), words, { execArgv: [] })
   const exited = once(child, 'exit')
-  const answer = async (): Promise<number> => {
+  running.add(child)
+  child.on('exit', () => running.delete(child))
+  const answer = async () => {
     const message = await Promise.race([once(child, 'message'), exited.then(() => undefined)])
     if (message === undefined) throw new Error(`the process of ${file} has exited`)
     return message[0].value
   }
   await answer()
   return {
+    id: child.pid!,
     run(...step) {
       child.send(step)
       return answer()

@@ -1,0 +1,49 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Walrus } from '@walrus-log/actors'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { Patience } from '../dist/machine.js'
+import { Team } from '../dist/queues/team.js'
+
+async function startTeam(): Promise<{ team: Team; log: string }> {
+  const directory = mkdtempSync(join(tmpdir(), 'walrus-bench-test-'))
+  const team = new Team('ours')
+  onTestFinished(async () => {
+    await team.stop()
+    rmSync(directory, { recursive: true, force: true })
+  })
+  const progress = (): void => {}
+  const patience = new Patience(0, progress)
+  const settings = { directory, rounds: 1, scale: 1, progress, patience, profiler: undefined, earlier: undefined }
+  await team.start(settings, 'walrus')
+  return { team, log: join(directory, team.name) }
+}
+
+const isPaused = (id: number): boolean => /^State:\s+T/m.test(readFileSync(`/proc/${id}/status`, 'utf8'))
+
+describe.runIf(process.platform === 'linux')('a team of processes on one queue', { tags: 'deep' }, () => {
+  it('measures a turn, and is paused before and after it', async () => {
+    const { team } = await startTeam()
+    while (!team.processIds.every(isPaused)) await sleep(5)
+    const turn = await team.turn(2, 100)
+    while (!team.processIds.every(isPaused)) await sleep(5)
+    for (const field of ['jobsPerSecond', 'switches', 'cpuMicroseconds'] as const)
+      expect(turn[field]).toBeGreaterThan(0)
+    expect(turn.stallMs).toBeGreaterThanOrEqual(0)
+    expect(turn.slowestPercent).toBeLessThanOrEqual(100)
+  })
+
+  it('fails a turn in which a job runs twice', async () => {
+    const { team, log } = await startTeam()
+    await team.turn(1, 100)
+    for (const id of team.processIds) process.kill(id, 'SIGCONT')
+    const walrus = await Walrus.open(log, { shared: true })
+    const topic = await walrus.topic('jobs', { codec: 'json' })
+    await topic.append({ id: 0 })
+    while ((await topic.describeGroup('workers'))!.lag > 0) await sleep(5)
+    await walrus.close()
+    await expect(team.turn(1, 100)).rejects.toThrow(/^ours: job 0 of \d+ ran 2 times$/)
+  })
+})
