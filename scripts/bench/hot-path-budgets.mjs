@@ -26,7 +26,7 @@ export const ONE_THREAD_BUDGETS = {
     fileCalls: 0.02,
   },
   read: { calls: 16.5, bytes: 230, promises: 0.01, lookups: 0.01, clockReads: 0.01, messages: 0.01, fileCalls: 0.01 },
-  each: { calls: 111.5, bytes: 1240, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
+  each: { calls: 80, bytes: 1240, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
   ask: { calls: 252, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
   subscription: {
     calls: 453,
