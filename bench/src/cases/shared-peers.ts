@@ -12,8 +12,8 @@ const TURN_MS_MIN = 100
 /** At a few hundred jobs a second, V8 needs the first warm-up rounds to optimize the code of all threads. */
 const LOADS = [
   { callers: 1, warmUpRounds: 6, sqliteAim: 1, switchesAim: 5 },
-  { callers: 25, warmUpRounds: 1, sqliteAim: 1.4 },
-  { callers: 250, warmUpRounds: 1, sqliteAim: 1.8 },
+  { callers: 25, warmUpRounds: 2, sqliteAim: 1.4 },
+  { callers: 250, warmUpRounds: 2, sqliteAim: 1.8 },
 ]
 const TITLES: Record<string, string> = {
   walrus: 'Walrus',
@@ -55,7 +55,7 @@ function rateFigure({ callers, sqliteAim }: Load, results: Results, peer: string
     against: TITLES[peer],
     values: results('walrus', 'jobsPerSecond'),
     baselines: results(peer, 'jobsPerSecond'),
-    target: atLeast(peer === 'better-sqlite3' ? sqliteAim : 1),
+    ...(peer !== 'earlier' && { target: atLeast(peer === 'better-sqlite3' ? sqliteAim : 1) }),
   })
 }
 

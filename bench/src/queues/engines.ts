@@ -5,19 +5,22 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { pathToFileURL } from 'node:url'
 import type * as Entry from '@walrus-log/actors'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
-import { JOBS_AT_ONCE, type Job, type Queue, type QueuePlace } from './queue.js'
+import { JOBS_AT_ONCE, type Job, PROCESSES, type Queue, type QueuePlace } from './queue.js'
 
-const PARTITIONS = 4
 /** SQLite cannot notify another process, so an idle worker polls. */
 const POLL_MS = 5
 
 async function walrus({ directory, packages }: QueuePlace): Promise<Queue> {
   const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
   const log = await Walrus.open(directory, { shared: true })
-  const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PARTITIONS })
+  const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PROCESSES })
   return {
     add: (job) => topic.append(job),
     work: (handle) => void topic.consumer('workers').each(({ value }) => handle(value), { parallel: JOBS_AT_ONCE }),
+    async isSettled() {
+      const group = await topic.describeGroup('workers')
+      return group?.lag === 0 && group.members.filter(({ partitions }) => partitions.length === 1).length === PROCESSES
+    },
   }
 }
 

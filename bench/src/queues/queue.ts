@@ -11,6 +11,8 @@ export interface Queue {
   add(job: Job): Promise<unknown>
   /** Starts to handle jobs, at least once each. */
   work(handle: (job: Job) => void): void
+  /** For a queue that assigns its jobs to workers: whether every process has its share, and all completions are stored. */
+  isSettled?(): Promise<boolean>
 }
 
 export interface QueuePlace {

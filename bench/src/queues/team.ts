@@ -11,10 +11,10 @@ import { Tally } from './tally.js'
 
 const POLL_MS = 5
 /** This only guards against a hang. */
-const DRAIN_MS_MAX = 120_000
-/** Time for the workers to store their last completions. */
+const WAIT_MS_MAX = 120_000
+/** Time for the workers to store their last completions, or to run the timers that came due during a pause. */
 const SETTLE_MS = 50
-/** The untimed start of a turn, as a share of its timed run. It absorbs the timers that came due during the pause. */
+/** The untimed start of a turn, as a share of its timed run. It warms the caches again. */
 const LEAD_IN_SHARE = 0.1
 
 export interface Turn {
@@ -60,6 +60,8 @@ export class Team {
   /** Each process adds jobs for `ms`, and the time counts until all are handled. Throws unless each job has run once. */
   async turn(callers: number, ms: number): Promise<Turn> {
     for (const id of this.processIds) process.kill(id, 'SIGCONT')
+    // Release 0.6.0 takes a long pause for the death of its consumers, and rebalances.
+    await this.#settle()
     await this.#run(callers, ms * LEAD_IN_SHARE)
     const turn = await this.#run(callers, ms)
     await this.#pause()
@@ -67,8 +69,17 @@ export class Team {
   }
 
   async #pause(): Promise<void> {
-    await sleep(SETTLE_MS)
+    await this.#settle()
     for (const id of this.processIds) process.kill(id, 'SIGSTOP')
+  }
+
+  async #settle(): Promise<void> {
+    const endMs = performance.now() + WAIT_MS_MAX
+    do {
+      if (performance.now() > endMs)
+        throw new Error(`${this.name}: a worker has no share, or a completion is not stored`)
+      await sleep(SETTLE_MS)
+    } while (!(await this.#processes[0].run('isSettled')))
   }
 
   async #run(callers: number, ms: number): Promise<Turn> {
@@ -77,7 +88,7 @@ export class Team {
     const added = await Promise.all(this.#processes.map(({ run }) => run('add', callers, ms)))
     const jobs = sum(added)
     const handled = async () => sum(await Promise.all(this.#processes.map(({ run }) => run('handled'))))
-    while ((await handled()) < jobs && performance.now() - startMs < DRAIN_MS_MAX) await sleep(POLL_MS)
+    while ((await handled()) < jobs && performance.now() - startMs < WAIT_MS_MAX) await sleep(POLL_MS)
     const seconds = (performance.now() - startMs) / 1000
     const threads = meters.flatMap((usage) => usage())
     const stallsMs = await Promise.all(this.#processes.map(({ run }) => run('stallMs')))

@@ -50,6 +50,7 @@ const steps = {
     await Promise.all(Array.from({ length: callers }, call))
     return serial - first
   },
+  isSettled: async () => queue.isSettled?.() ?? true,
   handled: async () => handledIds.length,
   /** Ends the run's watch over the event loop. */
   stallMs: async () => stopWatching(),
