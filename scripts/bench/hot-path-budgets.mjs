@@ -46,8 +46,8 @@ export const ONE_THREAD_BUDGETS = {
  * @type {Record<string, Record<'socketMessages' | 'threadMessages' | 'syncs' | 'poolTasks', number>>}
  */
 export const SHARED_LOG_BUDGETS = {
-  'shared-job': { socketMessages: 6, threadMessages: 15, syncs: 2, poolTasks: 1 },
-  'owner-job': { socketMessages: 0, threadMessages: 15, syncs: 2, poolTasks: 1 },
+  'shared-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
+  'owner-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
 }
 
 /** @type {Record<string, Record<string, number>>} */
