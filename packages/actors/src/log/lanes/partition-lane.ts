@@ -520,7 +520,12 @@ export class PartitionLane {
     properties.timestampMax = batch.timestampMax
     properties.attributes = level
     if (foreign === undefined) this.#close(region, from, from + length, recordCount)
-    else closeBatch(region, from, from + length, { ...properties, recordCount, ...foreign })
+    else {
+      const { timestampFirst, timestampMax } = batch
+      const { attributes = level, producerId, producerEpoch, sequenceFirst } = foreign
+      const fields = { recordCount, attributes, timestampFirst, timestampMax, producerId, producerEpoch, sequenceFirst }
+      closeBatch(region, from, from + length, fields)
+    }
     if (foreign?.maySkip) allowSkip(region, from)
     if (isLarge) this.#large.handOver(region, batchAt)
     if (isLarge) writeReference(this.region, at, batchAt, length)

@@ -109,12 +109,12 @@ export class SharedPartition {
 
   readDurable(into: Point): Point {
     this.#memory.readPoint(this.#at + PARTITION_DURABLE_SELECT_AT, this.#at + PARTITION_DURABLE_AT, into)
-    if (this.#memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint) return into
+    if (this.#memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint()) return into
     const direct = this.written
     return isBefore(into, direct) ? Object.assign(into, direct) : into
   }
 
-  get #hasDirectPoint(): boolean {
+  #hasDirectPoint(): boolean {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_DIRECT_LOSSES_AT) === this.losses + 1
   }
 
@@ -149,7 +149,7 @@ export class SharedPartition {
   get durableOffset(): number {
     const memory = this.#memory
     const offset = memory.readPointOffset(this.#slot, PARTITION_DURABLE_SELECT_AT, PARTITION_DURABLE_AT)
-    if (memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint) return offset
+    if (memory.words[this.#at + PARTITION_DIRECT_LOSSES_AT] === 0 || !this.#hasDirectPoint()) return offset
     return Math.max(offset, memory.readPointOffset(this.#slot, PARTITION_WRITTEN_SELECT_AT, PARTITION_WRITTEN_AT))
   }
 
@@ -205,7 +205,7 @@ export class SharedPartition {
 
   /** Called by the store thread once the bucket has all records before the point. */
   moveStored({ baseOffset, position, offset }: Point): void {
-    if (this.#isReused) return
+    if (this.#isReused()) return
     const selectAt = this.#at + PARTITION_STORED_SELECT_AT
     this.#memory.writePoint(selectAt, this.#at + PARTITION_STORED_AT, baseOffset, position, offset)
     this.callForStore()
@@ -284,16 +284,16 @@ export class SharedPartition {
 
   /** Whether the topic was deleted. All of its partitions are marked before any reader is woken. */
   get isDeleted(): boolean {
-    return Atomics.load(this.#memory.words, this.#at + PARTITION_DELETED_AT) === 1 || this.#isReused
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_DELETED_AT) === 1 || this.#isReused()
   }
 
-  get #incarnation(): number {
+  #incarnation(): number {
     return Math.floor(this.#slot / PARTITIONS_OPEN_MAX)
   }
 
   /** Whether the words have been reused for another partition. Check this after reading them. */
-  get #isReused(): boolean {
-    return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#incarnation
+  #isReused(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#incarnation()
   }
 
   setDeleted(): void {
@@ -374,7 +374,7 @@ export class SharedPartition {
   get next(): { slot: number; writer: number } | undefined {
     const { words } = this.#memory
     const slot = Atomics.load(words, this.#at + PARTITION_NEXT_SLOT_AT) - 1
-    return slot < 0 || this.#isReused ? undefined : { slot, writer: words[this.#at + PARTITION_NEXT_WRITER_AT] }
+    return slot < 0 || this.#isReused() ? undefined : { slot, writer: words[this.#at + PARTITION_NEXT_WRITER_AT] }
   }
 
   setNext({ slot, writer }: { slot: number; writer: number }): void {
@@ -390,7 +390,7 @@ export class SharedPartition {
   clear(): void {
     const { words } = this.#memory
     const at = this.#at
-    Atomics.store(words, at + PARTITION_LIFE_AT, this.#incarnation)
+    Atomics.store(words, at + PARTITION_LIFE_AT, this.#incarnation())
     words.fill(0, at, at + PARTITION_SIGNAL_AT)
     words.fill(0, at + PARTITION_WAITERS_AT + 1, at + PARTITION_LIFE_AT)
     words.fill(0, at + PARTITION_LIFE_AT + 1, at + PARTITION_FOLLOWERS_AT)

@@ -64,7 +64,7 @@ export class FrameReader {
     this.#position += skipped
     while (this.#lengthBytes < LENGTH_BYTES) {
       if (this.#position === chunk.length) return undefined
-      this.#length += chunk[this.#position++] * 256 ** this.#lengthBytes++
+      this.#length += chunk[this.#position++] * (1 << (8 * this.#lengthBytes++))
     }
     const length = this.#length
     if (length === 0 || length > this.bytesMax) {
