@@ -9,9 +9,9 @@ const NAME = 'shared-peers'
 /** SQLite's waiting writers sleep for up to 100 ms, and so finish late. A shorter turn would count that against it. */
 const TURN_MS = 2000
 const TURN_MS_MIN = 100
-/** At a few hundred jobs a second, V8 needs the first warm-up rounds to optimize the code of all threads. */
+/** With one caller, Walrus's rate triples over six turns, while V8 optimizes the code of all threads. So `--scale` leaves the warm-up alone. */
 const LOADS = [
-  { callers: 1, warmUpRounds: 6, sqliteAim: 1, switchesAim: 5 },
+  { callers: 1, warmUpRounds: 8, sqliteAim: 1, switchesAim: 5 },
   { callers: 25, warmUpRounds: 2, sqliteAim: 1.4 },
   { callers: 250, warmUpRounds: 2, sqliteAim: 1.8 },
 ]
@@ -37,10 +37,11 @@ type Results = (team: string, field: keyof Turn) => number[]
 async function measure(settings: Settings, teams: Team[], { callers, warmUpRounds }: Load): Promise<Results> {
   const turns = Object.fromEntries(teams.map(({ name }) => [name, [] as Turn[]]))
   for (let round = 0; round < warmUpRounds + settings.rounds; round++) {
-    const label = round < warmUpRounds ? 'warm-up' : `round ${round - warmUpRounds + 1}/${settings.rounds}`
+    const isWarmUp = round < warmUpRounds
+    const label = isWarmUp ? 'warm-up' : `round ${round - warmUpRounds + 1}/${settings.rounds}`
     for (let step = 0; step < teams.length; step++) {
       const team = teams[(round + step) % teams.length]
-      const turn = await team.turn(callers, scaled(settings, TURN_MS, TURN_MS_MIN))
+      const turn = await team.turn(callers, isWarmUp ? TURN_MS : scaled(settings, TURN_MS, TURN_MS_MIN))
       turns[team.name].push(turn)
       settings.progress(`${NAME}/${callers} ${label}: ${team.name} ${formatNumber(turn.jobsPerSecond)}`)
     }
