@@ -484,8 +484,8 @@ export const WORLD_RULES = [
   ]),
   ofPrograms('a restarted thread treats leftover batches as possibly sent', [
     'forward/forwarding-loop',
-    'isResumed: «this.#resumed.delete(id)»',
-    'false',
+    "this.#inherited.set(lane, «'all'»)",
+    'undefined',
   ]),
   ofPrograms('a reused lane starts with fresh state', [
     'forward/forwarding-loop',

@@ -48,7 +48,7 @@ export const DENIAL_RULES = [
   ]),
   denial('refused while idle', 'a denied reader retries', [
     'log/read/reader',
-    '«this.#client.follow(this.#places[index])»',
+    '«this.#followings[index].renew()»',
     'undefined',
   ]),
   denial("another group's commit", 'a denied commit is retried separately', [

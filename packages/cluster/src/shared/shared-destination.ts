@@ -115,7 +115,8 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     missing: () => [],
     ownerPid: () => client.election.ownerPid(),
     connection: () => client.election.link,
-    directKey: () => client.election.link?.key,
+    // Only `append` knows that this process is fenced, once another has taken the log back.
+    directKey: () => (client.election.isFenced ? undefined : client.election.link?.key),
     whenConnected: (action) => client.link === undefined && client.whenChanged(action),
     append,
     read: byFiles,

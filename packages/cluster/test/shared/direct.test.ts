@@ -122,6 +122,32 @@ describe('appends', () => {
     expect(await stored()).toEqual(['warm', 'appended', 'committed'])
   })
 
+  test('start before a later call, although a large one waits for its lane', async () => {
+    const { host, owner, walrus, orders, begin, run, done, stored } = await connected()
+    const commit = (value: string) => walrus.transaction((transaction) => void transaction.append(orders, value))
+    await run(() => commit('warm'))
+    delayAnswer(owner.sharer, 500)
+    const small = begin(() => orders.append('small'))
+    await host.pass(100)
+    const large = 'large'.padEnd(BATCH_BYTES_MAX)
+    await run(() => Promise.all([orders.appendBatch([large]), commit('committed')]))
+    await done(small)
+    expect(await stored()).toEqual(['warm', 'small', large, 'committed'])
+  })
+
+  test.each(['append', 'appendBatch'])('by %s are sent before their caller can block its thread', async (method) => {
+    const { sharer, orders, run } = await connected()
+    const send = vi.spyOn(sharer.direct!, 'send')
+    const sentAtOnce = await run(async () => {
+      const appended = method === 'append' ? orders.append('progress') : orders.appendBatch(['progress'])
+      // That closes the batch.
+      if (method === 'append') await null
+      const { length } = send.mock.calls
+      return appended.then(() => length)
+    })
+    expect(sentAtOnce).toBe(1)
+  })
+
   test('wait for a slow disk without being sent again', async () => {
     const { owner, orders, run } = await connected()
     delayAnswer(owner.sharer, 3 * TIMEOUT_MS)
@@ -197,9 +223,14 @@ describe('pushes', () => {
     const { owner, follow, until } = await connected()
     const { values } = await follow()
     const sent = ['before', 'large'.padEnd(PUSH_BYTES_MAX), 'after']
-    await owner.run(() => appendAll(owner.orders, sent))
-    await until(() => values.length === 3)
+    const fill = vi.spyOn(SharedHost.prototype, 'fill')
+    for (const [at, value] of sent.entries()) {
+      await owner.run(() => owner.orders.append(value))
+      await until(() => values.length > at)
+    }
     expect(values).toEqual(sent)
+    // With a generation, the reader would search the open segment from its start.
+    expect(fill.mock.calls.map(([{ from }]) => Object.keys(from))).toContainEqual(['baseOffset', 'position', 'offset'])
   })
 
   test('do not pile up in the owner for a blocked reader, which misses nothing', async () => {
@@ -261,6 +292,62 @@ describe('pushes', () => {
     await host.pass(1000)
     expect(await stored()).toEqual(['new'])
     expect(await run(() => orders.offsets())).toMatchObject([{ next: 3 }])
+  })
+
+  test('give each reader bytes of its own', async () => {
+    const { host, walrus, run, until } = await connected()
+    const topic = await run(() => walrus.topic<Uint8Array>('raw', { codec: 'bytes' }))
+    const seen: number[][] = [[], []]
+    const wipe = async (into: number[]): Promise<void> => {
+      for await (const batch of topic.read({ follow: true }))
+        for (const { value } of batch) {
+          into.push(value[0])
+          value.fill(0)
+        }
+    }
+    await run(() => void seen.map((into) => wipe(into).catch(() => {})))
+    await host.pass(500)
+    for (const byte of [1, 2, 3]) {
+      await run(() => topic.append(Uint8Array.of(byte)))
+      await until(() => seen.every(({ length }) => length === byte))
+    }
+    expect(seen).toEqual(Array(2).fill([1, 2, 3]))
+  })
+
+  test('that wait for a stuck reader bring back nothing that compaction has removed', async () => {
+    const { host, owner, walrus, run, done } = await connected()
+    const options = { codec: 'utf8', cleanup: 'compact', segmentEntries: 4 } as const
+    const topic = await run(() => walrus.topic('table', options))
+    const stuck = async (): Promise<void> => {
+      for await (const _ of topic.read({ follow: true })) await new Promise(() => {})
+    }
+    await run(() => void stuck().catch(() => {}))
+    await host.pass(500)
+    for (const value of named('version', 13)) await run(() => topic.append(value, { key: 'k' }))
+    await host.pass(180_000)
+    const theirs = await owner.run(async () => collect((await owner.walrus.topic('table')).read({ from: 1 })))
+    const own = await run(() => collect(topic.read({ from: 1 })))
+    await done(Promise.all([theirs.end, own.end]))
+    expect(theirs.values.length).toBeLessThan(12)
+    expect(own.values).toEqual(theirs.values)
+  })
+
+  test('tell a waiting reader of a trim that follows another at once', async () => {
+    const { host, owner, sharer, orders, follow, until } = await connected()
+    await follow()
+    const trim = async (before: number): Promise<void> => {
+      await owner.run(() => owner.orders.trim({ before }).then(() => owner.orders.append('tell')))
+      await host.pass(100)
+    }
+    const thawFirst = host.suspend([sharer.forwarder])
+    await trim(1)
+    const ends = vi.spyOn(ServedTopic.prototype, 'ends')
+    thawFirst()
+    await until(() => ends.mock.calls.length > 0)
+    const thaw = host.suspend([sharer.forwarder])
+    await trim(2)
+    thaw()
+    await until(() => orders.offsets()[0].first === 2)
   })
 
   test('end with their topic', async () => {

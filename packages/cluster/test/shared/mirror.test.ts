@@ -323,3 +323,34 @@ test('a restarted forwarding thread still knows that the host has kept the mirro
   new HostMirror(second as never, { declare() {} } as never, wasMirrored)
   expect(second.election.mirroring).toBe('mirrored')
 })
+
+test('a fenced process stays fenced after a new open has taken the log back', { tags: 'deep' }, async () => {
+  const server = await memoryServer()
+  const store = { ...server.store, everyMs: 20 }
+  const directory = temporaryDirectory()
+  const owner = await startSharer(directory, { store: { ...store, leaseMs: 200 } })
+  const both = [await openShared(directory, { store }), await openShared(directory, { store })]
+  const topics = await Promise.all(both.map((walrus) => walrus.topic('t', { codec: 'utf8' })))
+  await topics[0].append('first')
+  await both[0].stored()
+  owner.kill('SIGSTOP')
+  {
+    await using standby = await Walrus.open(temporaryDirectory(), { store, lockWaitMs: 600_000 })
+    await (await standby.topic('t')).append('of the standby')
+  }
+  await kill(owner)
+  const isOwner = ({ events }: (typeof both)[0]) =>
+    events.some((event) => event.type === 'owner-changed' && event.isThisProcess)
+  await until(
+    () => both.some(isOwner) && both.every(({ events }) => events.some(({ type }) => type === 'store-fenced')),
+  )
+  const fenced = both.findIndex((walrus) => !isOwner(walrus))
+  await both[1 - fenced].close().catch(() => {})
+  const fresh = await openShared(directory, { store, lockWaitMs: 600_000 })
+  await (await fresh.topic('t')).append('new')
+  // Each read is checked with the new owner, which would let the next append go directly.
+  for (let round = 0; round < 20; round++) {
+    await valuesOf(topics[fenced])
+    await expect(topics[fenced].append('late')).rejects.toMatchObject({ code: 'STORE_FENCED' })
+  }
+})

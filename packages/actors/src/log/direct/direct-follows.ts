@@ -6,6 +6,8 @@ import { type KnownEnds, WANTS_BATCHES, WANTS_ENDS, WANTS_NOTHING } from './fram
 /** Limits on the pushes that wait for their readers: in all partitions, and in each. */
 const PUSHED_BYTES_MAX = 8 * 1024 * 1024
 const PUSHES_MAX = 1024
+/** An older push is not used, because compaction may have removed its records since. */
+const PUSH_MS_MAX = 1000
 /** What a push costs beyond its bytes: a region, with its views. */
 const PUSH_OVERHEAD_BYTES = 1024
 
@@ -88,7 +90,12 @@ export class DirectFollows {
   }
 
   /** Returns the partition, unless this thread has ended the subscription. */
-  onTail(id: number, ends: KnownEnds, batches: Uint8Array, generation: number): DirectPartition | undefined {
+  onTail(
+    id: number,
+    ends: KnownEnds,
+    batches: Uint8Array,
+    generation: number | undefined,
+  ): DirectPartition | undefined {
     const partition = this.#subscribed.get(id)
     if (partition === undefined) return undefined
     if (this.#bytes + batches.length > PUSHED_BYTES_MAX)
@@ -96,8 +103,10 @@ export class DirectFollows {
     else if (partition.pushed.length >= PUSHES_MAX) this.#fallBehind(partition)
     if (batches.length > 0 && partition.wants === WANTS_BATCHES) {
       const { baseOffset, position, offset } = ends
+      const next =
+        generation === undefined ? { baseOffset, position, offset } : { baseOffset, position, offset, generation }
       this.#bytes -= costOf(partition)
-      partition.keep(batches, { baseOffset, position, offset, generation })
+      partition.keep(batches, next, this.#client.machine.nowMs())
       this.#bytes += costOf(partition)
     }
     partition.advance(ends, partition.losses)
@@ -116,7 +125,9 @@ export class DirectFollows {
   }
 
   take(partition: DirectPartition, offset: number, highWatermark: number): PushedWindow | undefined {
+    if (partition.pushed.length === 0) return undefined
     this.#bytes -= costOf(partition)
+    partition.dropBefore(this.#client.machine.nowMs() - PUSH_MS_MAX)
     const window = partition.take(offset, highWatermark)
     this.#bytes += costOf(partition)
     return window

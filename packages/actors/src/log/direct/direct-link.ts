@@ -1,6 +1,6 @@
 import { backoffMs, type Timer } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
-import { ring } from '../../runtime/lanes/doorbell.js'
+import { maybeHold, ring } from '../../runtime/lanes/doorbell.js'
 import {
   LANE_PARTITION_AT,
   LANE_PUBLISHED_AT,
@@ -39,6 +39,8 @@ export interface Forwarder {
 /** The pause before connecting again to the same owner. */
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 30_000
+/** After a batch that was sent at once, those of this time wait for the end of the turn. */
+const GATHER_MS = 1
 /** The interval of pings, while batches wait. It is at most an eighth of the timeout. */
 const CHECK_MS_MAX = 1000
 /** After this many checks without an answer to the ping, the forwarding thread takes over. Counting them excuses a blocked event loop. */
@@ -67,8 +69,6 @@ export class DirectLink implements Shortcut, FollowsLink {
   readonly #due = new Set<DirectLane>()
   /** By id. */
   readonly #unanswered = new Map<number, DirectBatch>()
-  /** The slots whose first offsets are being fetched. */
-  readonly #refreshing = new Set<number>()
   readonly #output = new frames.FrameWriter((frame) => this.#sendFrame(frame))
   /** The key of the forwarding thread's session, or 0 if it has none that offers a direct connection. */
   #offeredKey = 0
@@ -83,6 +83,7 @@ export class DirectLink implements Shortcut, FollowsLink {
   #ids = 0
   #hasSentBatches = false
   #isFlushDue = false
+  #gathersUntilMs = 0
 
   constructor(client: LogClient, connect: ConnectDirectly, forwarder: Forwarder, timeoutMs: number) {
     this.#client = client
@@ -122,11 +123,6 @@ export class DirectLink implements Shortcut, FollowsLink {
   }
 
   #greet(channel: frames.DirectChannel, key: number): void {
-    const onEnd = (silentMs = 0): void => {
-      if (this.#channel !== channel) return
-      this.#disconnect(silentMs)
-      this.#retryLater()
-    }
     const onFrame = (frame: Uint8Array): void => {
       if (this.#channel !== channel) return
       this.key = key
@@ -134,8 +130,13 @@ export class DirectLink implements Shortcut, FollowsLink {
       this.#client.doorbell.serve(() => this.#receive(new frames.FrameItems(frame)))
     }
     this.#channel = channel
-    channel.listen(onFrame, () => onEnd())
+    channel.listen(onFrame, () => this.#channel === channel && this.#reconnect())
     channel.send(frames.helloOf(key, this.#framesSent))
+  }
+
+  #reconnect(silentMs = 0): void {
+    this.#disconnect(silentMs)
+    this.#retryLater()
   }
 
   /** `silentMs` counts towards the timeout of the batches in flight. */
@@ -186,8 +187,15 @@ export class DirectLink implements Shortcut, FollowsLink {
     lane.isLeaving ||= !isSmall
     if (lane.isLeaving) return !this.#maybeReturn(lane)
     this.#due.add(lane)
-    this.#flushSoon()
     return true
+  }
+
+  /** The batches of a turn share a frame. A lone one is sent at once, because its caller may now block this thread. */
+  onPublished(): void {
+    if (maybeHold(this.#flush)) return
+    if (this.#client.machine.nowMs() < this.#gathersUntilMs) return this.#flushSoon()
+    this.#flush()
+    this.#gathersUntilMs = this.#client.machine.nowMs() + GATHER_MS
   }
 
   #maybeBorrow(id: number): DirectLane | undefined {
@@ -269,10 +277,7 @@ export class DirectLink implements Shortcut, FollowsLink {
     if (this.#silentChecks === undefined) {
       this.#silentChecks = 0
       this.#output.request(frames.PING, 0, 0)
-    } else if (++this.#silentChecks >= SILENT_CHECKS_MAX) {
-      this.#disconnect(this.#silentChecks * this.#checkMs)
-      return this.#retryLater()
-    }
+    } else if (++this.#silentChecks >= SILENT_CHECKS_MAX) return this.#reconnect(this.#silentChecks * this.#checkMs)
     this.#flush()
   }
 
@@ -284,7 +289,7 @@ export class DirectLink implements Shortcut, FollowsLink {
       else if (kind === frames.PONG) this.#silentChecks = undefined
       else {
         const ends = items.ends!
-        const partition = this.#follows.onTail(id, ends, items.batches, items.value)
+        const partition = this.#follows.onTail(id, ends, items.batches, items.generation)
         if (partition !== undefined) this.#checkFirst(partition, ends.first)
       }
     }
@@ -306,17 +311,26 @@ export class DirectLink implements Shortcut, FollowsLink {
   }
 
   /** The forwarding thread raises the first offset, because only it knows whether a loss has undone the trim. */
-  #checkFirst({ shared, place: { slot } }: DirectPartition, first: number): void {
-    if (first === 0 || first <= shared.firstOffset || this.#refreshing.has(slot)) return
-    this.#refreshing.add(slot)
-    const done = (): void => void this.#refreshing.delete(slot)
-    this.#forwarder.refresh(slot).then(done, done)
+  #checkFirst(partition: DirectPartition, first: number): void {
+    if (first === 0 || first <= partition.shared.firstOffset) return
+    const isAsking = partition.firstAwaited !== undefined
+    partition.firstAwaited = Math.max(first, partition.firstAwaited ?? 0)
+    if (isAsking) return
+    const done = (): void => {
+      const latest = partition.firstAwaited!
+      partition.firstAwaited = undefined
+      if (latest > first) this.#checkFirst(partition, latest)
+    }
+    this.#forwarder.refresh(partition.place.slot).then(done, done)
   }
 
   /** Makes the owner start the batches that are published now before the host's next call. */
   beforeCall(): void {
     this.#flush()
-    if (this.#unanswered.size > 0) this.#forwarder.sentDirectly(this.#framesSent)
+    if (this.#unanswered.size === 0) return
+    // A lane that is leaving holds batches back. The forwarding thread must send them first.
+    if ([...this.#unanswered.values()].some(({ lane }) => lane.isLeaving)) this.#reconnect()
+    else this.#forwarder.sentDirectly(this.#framesSent)
   }
 
   /** Lowers the partitions' ends to the first batch that was sent directly since the mark. See `EndMark`. */

@@ -24,6 +24,7 @@ interface Pushed {
   next: ReadPosition
   /** How many readers have yet to take it. */
   readers: number
+  arrivedMs: number
 }
 
 /** What the main thread knows of a partition through its direct connection: its end, its own batches, and the pushed ones. */
@@ -41,6 +42,8 @@ export class DirectPartition {
   /** In the order of their offsets. There may be gaps between them. */
   readonly pushed: Pushed[] = []
   pushedBytes = 0
+  /** The highest first offset that the owner has named, while the forwarding thread is asking for it. */
+  firstAwaited: number | undefined
   readonly #memory: SharedMemory
   #marked = new MarkedAppends()
   #markedLosses = 0
@@ -85,13 +88,10 @@ export class DirectPartition {
   }
 
   /** Copies the batches. */
-  keep(batches: Uint8Array, next: ReadPosition): void {
-    // Small buffers come from Node's pool, at multiples of 8.
-    const bytes = Buffer.allocUnsafe(batches.length)
-    bytes.set(batches)
-    const region = new Region(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.pushed.push({ region, first: batchBaseOffset(region, 0), next, readers: this.wakes.size })
-    this.pushedBytes += bytes.length
+  keep(batches: Uint8Array, next: ReadPosition, arrivedMs: number): void {
+    const region = copyOf(batches)
+    this.pushed.push({ region, first: batchBaseOffset(region, 0), next, readers: this.wakes.size, arrivedMs })
+    this.pushedBytes += batches.length
   }
 
   /** Returns pushed batches, from the one that contains `offset` on, unless they go beyond the `highWatermark`. */
@@ -106,12 +106,24 @@ export class DirectPartition {
     let { region } = found
     let at = 0
     while (batchBaseOffset(region, at) + batchRecordCount(region, at) <= offset) at += batchLength(region, at)
-    if (at > 0) region = new Region(region.u8.buffer, region.u8.byteOffset + at, region.byteLength - at)
+    // Each reader gets bytes of its own, because it may change its values.
+    if (at > 0 || found.readers > 0) region = copyOf(region.view(at, region.byteLength - at))
     return { region, bytes: region.byteLength, content: KEPT_CONTENT, next: found.next }
+  }
+
+  dropBefore(ms: number): void {
+    while (this.pushed.length > 0 && this.pushed[0].arrivedMs < ms) this.drop(1)
   }
 
   /** Drops the oldest pushes. */
   drop(count = this.pushed.length): void {
     for (let left = count; left > 0; left--) this.pushedBytes -= this.pushed.shift()!.region.byteLength
   }
+}
+
+function copyOf(batches: Uint8Array): Region {
+  // Small buffers come from Node's pool, at multiples of 8.
+  const bytes = Buffer.allocUnsafe(batches.length)
+  bytes.set(batches)
+  return new Region(bytes.buffer, bytes.byteOffset, bytes.length)
 }

@@ -202,6 +202,12 @@ export class FrameItems {
     return this.#number(1)
   }
 
+  /** Of a `TAIL`. An open segment has none. */
+  get generation(): number | undefined {
+    const { value } = this
+    return value === NONE ? undefined : value
+  }
+
   /** Of a reply. */
   get ends(): KnownEnds | undefined {
     const next = this.#number(3)

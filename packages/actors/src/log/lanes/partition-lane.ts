@@ -74,8 +74,9 @@ export interface LaneProducer {
 
 /** Sends a thread's batches from that thread, instead of the forwarding thread. */
 export interface DirectSender {
-  /** Call before publishing a batch. If this returns true, the batch is sent soon, and the writer must not be notified. */
+  /** Call before publishing a batch. If this returns true, then call `onPublished` instead of notifying the writer. */
   serves(lane: number, batchBytes: number): boolean
+  onPublished(): void
 }
 
 /** The fields shared by all records of a batch that is sent as a unit. */
@@ -550,7 +551,8 @@ export class PartitionLane {
     const isDirect = this.#direct?.serves(this.lane, batchBytes)
     this.#inFlight.add(recordCount)
     this.#writer.publish(end)
-    if (isDirect !== true) this.#notifyWriter()
+    if (isDirect === true) this.#direct!.onPublished()
+    else this.#notifyWriter()
   }
 
   #notifyWriter(): void {

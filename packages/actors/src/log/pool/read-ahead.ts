@@ -90,8 +90,9 @@ export class ReadAhead {
   /** Starts prefetching at `from`. Does nothing while a session is running. */
   start(from: ReadPosition, highWatermark: number): void {
     if (this.#isRunning || this.#isClosed || from.offset >= highWatermark) return
-    // Any windows left in the ring were read before a seek, so use a new ring.
-    if (this.#ring === undefined || this.#ring.ready > 0) this.#ring = this.#store.takeRing()
+    this.#ring ??= this.#store.takeRing()
+    // Any windows left in the ring were read before the reader took another way.
+    if (this.#ring.ready > 0) this.#ring.reset()
     this.#from = from
     this.#shouldContinue = true
     this.#startSession(this.#ring, from, highWatermark)

@@ -38,10 +38,20 @@ export function holdRings(): boolean {
   return true
 }
 
+/** What stands in for a ring where this thread is the receiver. */
+const heldActions: (() => void)[] = []
+
+/** If rings are deferred, defers the action with them and returns true. */
+export function maybeHold(action: () => void): boolean {
+  if (held !== undefined && heldActions.at(-1) !== action) heldActions.push(action)
+  return held !== undefined
+}
+
 export function releaseRings(): void {
   const bells = held ?? []
   held = undefined
   for (const { words, at } of bells) ring(words, at)
+  while (heldActions.length > 0) heldActions.pop()!()
 }
 
 /**
