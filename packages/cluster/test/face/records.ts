@@ -102,6 +102,9 @@ export function recordTests(host: Host): void {
     const signals = await walrus.topic<string>('signals', { codec: 'utf8' })
     const producer = signals.producer()
     await using consumer = signals.consumer('g')
+    // This append waits for a later turn, so a flush cannot have finished before the abort, however fast the writer is.
+    const opening = signals.producer({ producerId: 'opening' })
+    const third = opening.append('three')
     const calls = (signal: AbortSignal): Promise<unknown>[] => [
       walrus.topic('signals', { signal }),
       walrus.topics({ signal }),
@@ -110,7 +113,7 @@ export function recordTests(host: Host): void {
       producer.append('one', { signal }),
       producer.appendBatch(['two'], { signal }),
       producer.ready({ signal }),
-      producer.flush({ signal }),
+      opening.flush({ signal }),
       consumer.commit({ signal }),
       consumer.seek('start', { signal }),
       consumer.lag({ signal }),
@@ -125,8 +128,9 @@ export function recordTests(host: Host): void {
     abort.abort(reason)
     for (const end of await Promise.allSettled([...before, ...inFlight]))
       expect(end).toEqual({ status: 'rejected', reason })
-    await producer.flush()
-    expect(await valuesOf(signals)).toEqual(['one', 'two'])
+    await Promise.all([producer.flush(), third])
+    const values = await valuesOf(signals)
+    expect(values.filter((value) => value !== 'three')).toEqual(['one', 'two'])
     await expect(producer.flush({ signal: 5 as never })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       field: 'signal',
