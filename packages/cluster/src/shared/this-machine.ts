@@ -15,6 +15,7 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
+import { types } from 'node:util'
 // Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
 import { canLoadParts, readHello, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/shared/sharing.js'
@@ -282,7 +283,7 @@ function channelOf(socket: net.Socket): Channel {
   return {
     send(message) {
       if (!socket.writable) return
-      if (message instanceof Uint8Array) return writeFrame(socket, message)
+      if (types.isUint8Array(message)) return writeFrame(socket, message)
       writeLocal(socket, message)
       writes.gather()
     },

@@ -7,6 +7,7 @@
 //
 // A frame holds the items of one turn. Each item has a head, a request then its topic's name, and either may end with batches.
 
+import { types } from 'node:util'
 import { align8 } from '@walrus-log/core'
 import type { DistantPartition, PartitionEnds } from '../shared/destination.js'
 
@@ -69,7 +70,7 @@ export function helloOf(key: number, frames: number): Uint8Array {
 
 /** Returns undefined unless a connection's first message is a hello. */
 export function readHello(message: unknown): { key: number; frames: number } | undefined {
-  if (!(message instanceof Uint8Array) || message.length !== HELLO_BYTES) return undefined
+  if (!types.isUint8Array(message) || message.length !== HELLO_BYTES) return undefined
   const view = viewOf(message)
   return { key: view.getInt32(0, true), frames: view.getFloat64(4, true) }
 }
