@@ -3,10 +3,11 @@
 import { foundIn } from './world-rule.mjs'
 
 const direct = foundIn('shared/direct', 'direct: ')
+const partition = foundIn('@actors/log/direct-partition', 'direct: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const DIRECT_RULES = [
-  direct('if the connection ends', 'a returned batch may have been stored', [
+  direct('get their original offsets', 'a returned batch may have been stored', [
     'log/direct/direct-lane',
     'attempts: isUntaken ? 0 : «1»',
     '0',
@@ -36,8 +37,8 @@ export const DIRECT_RULES = [
     'if («direct.returns === returns»)',
     'true',
   ]),
-  direct(
-    'that a restore has undone',
+  partition(
+    'ignores what it has learned',
     'an end from before a loss does not count',
     ['log/shared/shared-partition', 'PARTITION_DIRECT_LOSSES_AT, «losses + 1»)', 'this.losses + 1'],
     ['log/shared/shared-partition', '«losses !== this.losses» || this.isDeleted', 'false'],

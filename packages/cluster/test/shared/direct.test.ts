@@ -83,6 +83,28 @@ describe('appends', () => {
     expect(await stored()).toEqual(values)
   })
 
+  test('get their original offsets if all their acknowledgements are lost', async () => {
+    const { host, sharer, orders, begin, done, stored } = await connected()
+    const { append } = ServedTopic.prototype
+    const silent = vi.spyOn(ServedTopic.prototype, 'append').mockImplementation(function (
+      this: ServedTopic,
+      batch,
+      _,
+      fail,
+    ) {
+      append.call(this, batch, () => {}, fail)
+    })
+    const values = named('unanswered', 40)
+    const appended = begin(() => appendTogether(orders, values))
+    await host.pass(500)
+    silent.mockReset()
+    sharer.main.post(() => sharer.direct!.close())
+    expect(await done(appended)).toEqual(offsets(40))
+    expect(await stored()).toEqual(values)
+    // Otherwise a refusal of the second attempt would claim that nothing was stored.
+    expect(silent.mock.calls.map(([{ isResent }]) => isResent)).toEqual(Array(40).fill(true))
+  })
+
   test('stay in order around a large batch, which the forwarding thread sends', async () => {
     const { host, sharer, orders, begin, run, done, stored } = await connected()
     const values = ['small', 'large'.padEnd(BATCH_BYTES_MAX), 'after']
@@ -91,6 +113,7 @@ describe('appends', () => {
     await host.pass(100)
     const others = begin(() => appendTogether(orders, values.slice(1)))
     await host.pass(500)
+    expect(await stored()).toEqual([])
     release()
     await done(Promise.all([first, others]))
     await run(() => orders.append('direct again'))

@@ -1,7 +1,7 @@
 // A request for a topic's ends can be overtaken by any number of later reads and appends.
 
 import { ForwardingHost } from '@walrus-log/actors/internal/log/host/forwarding-host.js'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { appendAll, collect, named, scene } from './two-processes.js'
 
 const EARLIER = [...named('own', 2), 'foreign']
@@ -9,8 +9,8 @@ const EARLIER = [...named('own', 2), 'foreign']
 const LATER = named('later', 70)
 
 /** Begins a read whose request for the ends arrives after all of `LATER`. */
-async function overtakenRead(options: { from?: 'end'; follow?: boolean }) {
-  const { orders, owner, run, until } = await scene()
+async function overtakenRead(isDirect: boolean, options: { from?: 'end'; follow?: boolean }) {
+  const { orders, owner, run, until } = await scene({ isDirect })
   await run(() => appendAll(orders, EARLIER.slice(0, -1)))
   await owner.run(() => owner.orders.append('foreign'))
   const { ends } = ForwardingHost.prototype
@@ -33,14 +33,16 @@ async function overtakenRead(options: { from?: 'end'; follow?: boolean }) {
   return { ...read, run, until }
 }
 
-test('a read that is overtaken has every record that was acknowledged before its call', async () => {
-  const { values, end, run } = await overtakenRead({})
-  await run(() => end)
-  expect(values.slice(0, EARLIER.length)).toEqual(EARLIER)
-})
+describe.each([true, false])('with a direct connection: %s', (isDirect) => {
+  test('a read that is overtaken has every record that was acknowledged before its call', async () => {
+    const { values, end, run } = await overtakenRead(isDirect, {})
+    await run(() => end)
+    expect(values.slice(0, EARLIER.length)).toEqual(EARLIER)
+  })
 
-test('a read from the end that is overtaken skips nothing, and repeats nothing that its process knew of', async () => {
-  const { values, until } = await overtakenRead({ from: 'end', follow: true })
-  await until(() => values.includes(LATER.at(-1)))
-  expect(values.filter((value) => value !== 'foreign')).toEqual(LATER)
+  test('a read from the end that is overtaken skips nothing, and repeats nothing that its process knew of', async () => {
+    const { values, until } = await overtakenRead(isDirect, { from: 'end', follow: true })
+    await until(() => values.includes(LATER.at(-1)))
+    expect(values.filter((value) => value !== 'foreign')).toEqual(LATER)
+  })
 })

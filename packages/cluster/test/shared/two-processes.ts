@@ -31,8 +31,9 @@ export function collect(batches: AsyncIterable<Iterable<{ value: unknown }>>): {
 }
 
 /** An owner, and a second process whose parts are returned. Both have the topic `orders` open. */
-export async function scene() {
+export async function scene({ isDirect = true } = {}) {
   const host = new OneHost(randomOf(1))
+  host.refusesDirect = !isDirect
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => host.release().finally(() => warnings.mockRestore()))
   const { disk } = host
