@@ -114,7 +114,7 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
     host.begin(client)
     openClient(memory, client.client)
     answerAttachedThreads(client, host)
-    // Other threads may block while they wait for an acknowledgement, and could then not read it.
+    // Only the main thread connects directly. Another may block while it waits for an acknowledgement, and could then not read it.
     const [state, connect] = await Promise.all([host.join(), isMainThread && loadConnect(module, directory)])
     requireSameStore(state, given)
     if (connect) host.connectDirectly(client, connect)
@@ -247,9 +247,11 @@ export class SharedHost extends ForwardingHost {
     if (direct === undefined || !mark) return super.ends(topic, partition, mark)
     for (;;) {
       const { returns } = direct
+      const ends = await super.ends(topic, partition, mark)
+      // The topic may have grown meanwhile.
       const all = this.placeOf(topic)?.partitions ?? []
       const isOne = partition !== undefined && partition < all.length
-      const nexts = await direct.before(mark, isOne ? [all[partition]] : all, await super.ends(topic, partition, mark))
+      const nexts = await direct.before(mark, isOne ? [all[partition]] : all, ends)
       // Otherwise neither thread may have counted a batch that has changed hands.
       if (direct.returns === returns) return nexts
     }
