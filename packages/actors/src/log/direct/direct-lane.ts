@@ -1,25 +1,21 @@
-import { assert, batchLength, batchRecordCount, stampBatch } from '@walrus-log/core'
+import { assert, batchLength, stampBatch } from '@walrus-log/core'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
 import { HEADER_END_MARKS_AT } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { UNSTAMPED } from '../forward/forwarded-lane.js'
-import { isSince } from '../forward/marked-appends.js'
+import { type MarkedBatch, settled, whenSettled } from '../forward/marked-appends.js'
 import type { ReturnedLane } from '../forward/messages.js'
 import { RemoteLane } from '../forward/remote-lane.js'
 import { RECORD_FRAMING } from '../lanes/record-lane.js'
 import { lanePlace } from '../lanes/writer-lane.js'
 import type { DirectPartition } from './direct-partition.js'
 
-export interface DirectBatch {
+export interface DirectBatch extends MarkedBatch {
   readonly lane: DirectLane
-  readonly recordCount: number
-  /** The latest `EndMark` when it was sent. */
-  readonly mark: number
   outcome: number | undefined
   /** Whether the owner has said that it has not stored the batch. */
   isUntaken: boolean
-  onSettled: (() => void)[] | undefined
 }
 
 /**
@@ -61,8 +57,7 @@ export class DirectLane {
     const mark = Atomics.load(words, HEADER_END_MARKS_AT)
     this.#ahead.refresh()
     for (let at = this.#ahead.next(); at >= 0; at = this.#ahead.next()) {
-      const recordCount = batchRecordCount(arena, at)
-      const batch = { lane: this, recordCount, mark, outcome: undefined, isUntaken: false, onSettled: undefined }
+      const batch = { lane: this, mark, outcome: undefined, isUntaken: false, onSettled: undefined }
       stampBatch(arena, at, UNSTAMPED)
       this.unanswered++
       send(batch, arena.view(at, batchLength(arena, at)), this.#sent.push(batch) === 1)
@@ -93,11 +88,7 @@ export class DirectLane {
 
   /** Like `ForwardedLane.whenSettled`. Also resolves when the lane is returned. */
   whenSettled(mark: number): Promise<void> | undefined {
-    const last = this.#sent.at(-1)
-    if (last === undefined || !isSince(last.mark, mark)) return undefined
-    return new Promise((resolve) => {
-      last.onSettled = [...(last.onSettled ?? []), resolve]
-    })
+    return whenSettled(this.#sent, mark)
   }
 
   /** Whether a batch that was sent is not settled. */
@@ -111,8 +102,4 @@ export class DirectLane {
     for (const batch of this.#sent.splice(0)) settled(batch)
     return { lane: this.lane.lane, turn: this.lane.turn, doubts }
   }
-}
-
-function settled({ onSettled }: DirectBatch): void {
-  if (onSettled !== undefined) for (const resolve of onSettled) resolve()
 }

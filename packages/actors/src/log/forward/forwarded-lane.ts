@@ -22,7 +22,7 @@ import type { BeforeSend, Destination, DistantPartition, PartitionEnds } from '.
 import type { Machine } from '../shared/machine.js'
 import { isFinalRefusal, type SharedDenials } from '../shared/shared-denials.js'
 import { CHECKED } from './loss-watch.js'
-import { isSince } from './marked-appends.js'
+import { type MarkedBatch, settled, whenSettled } from './marked-appends.js'
 import type { Doubt } from './messages.js'
 import { assumedLosses } from './remote-lane.js'
 
@@ -48,10 +48,6 @@ interface SentBatch {
   isFirst: boolean
   mark: number
   outcome: number | undefined
-}
-
-interface AwaitedDoubt extends Doubt {
-  onSettled?: (() => void)[]
 }
 
 export interface ForwardedLaneOptions {
@@ -98,7 +94,7 @@ export class ForwardedLane {
   #isPausing = false
   /** Set during the pause before a resend. */
   #backoff: Timer | undefined
-  #doubts: AwaitedDoubt[] = []
+  #doubts: (Doubt & MarkedBatch)[] = []
   /** The timeout of the batch at the head of the lane. */
   readonly #limit: TimeLimit
   #isCheckScheduled = false
@@ -129,11 +125,7 @@ export class ForwardedLane {
 
   /** Resolves when the batches that are in flight now, and were first sent since the mark, are settled. */
   whenSettled(mark: number): Promise<void> | undefined {
-    const last = this.#doubts.at(-1)
-    if (last === undefined || !isSince(last.mark, mark)) return undefined
-    return new Promise((resolve) => {
-      last.onSettled = [...(last.onSettled ?? []), resolve]
-    })
+    return whenSettled(this.#doubts, mark)
   }
 
   /** Sends published batches, up to the limit on bytes in flight. */
@@ -330,8 +322,4 @@ export class ForwardedLane {
     this.lane.refuseAll(outcome)
     this.#ahead = this.#fromHead()
   }
-}
-
-function settled(doubt: AwaitedDoubt | undefined): void {
-  if (doubt?.onSettled !== undefined) for (const resolve of doubt.onSettled) resolve()
 }

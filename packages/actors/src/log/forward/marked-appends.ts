@@ -2,7 +2,26 @@
 const MARKS_MAX = 64
 
 /** Marks are 32-bit numbers that wrap. */
-export const isSince = (mark: number, since: number): boolean => ((mark - since) | 0) >= 0
+const isSince = (mark: number, since: number): boolean => ((mark - since) | 0) >= 0
+
+/** A batch in flight, with the latest mark when it was first sent. */
+export interface MarkedBatch {
+  readonly mark: number
+  onSettled?: (() => void)[] | undefined
+}
+
+/** Resolves when the last of a lane's batches is `settled`, if it was first sent since the mark. */
+export function whenSettled(batches: readonly MarkedBatch[], mark: number): Promise<void> | undefined {
+  const last = batches.at(-1)
+  if (last === undefined || !isSince(last.mark, mark)) return undefined
+  return new Promise((resolve) => {
+    last.onSettled = [...(last.onSettled ?? []), resolve]
+  })
+}
+
+export function settled(batch: MarkedBatch | undefined): void {
+  if (batch?.onSettled !== undefined) for (const resolve of batch.onSettled) resolve()
+}
 
 /** For one partition: the lowest offset of the batches that this process has sent under each of the latest marks. See `EndMark`. Pure. */
 export class MarkedAppends {
