@@ -37,7 +37,7 @@ export const IMPORT_RULES = {
     'log/write': 'runtime/** log/{shared,lanes,commit}',
     'log/client': 'runtime/** log/{shared,lanes,pool}',
     'log/forward': 'runtime/** log/{shared,lanes,pool,write,client}',
-    'log/direct': 'runtime/** log/{shared,lanes,pool,client,forward}',
+    'log/direct': 'runtime/** log/{shared,values,lanes,pool,client,forward}',
     'log/append': 'runtime/** log/{shared,values,lanes,client}',
     'log/read': 'runtime/** log/{shared,values,pool,client}',
     'log/maintenance': 'runtime/** log/{shared,pool,client,read}',
@@ -45,10 +45,14 @@ export const IMPORT_RULES = {
     'log/groups log/groups/{admin,coordinator,each}':
       'runtime/** log/{shared,values,lanes,client,append,read,transaction,groups/**}',
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
+    'log/queue/service': 'runtime log/{shared,values,read}',
+    'log/queue': 'runtime/** log/{shared,values,client,groups/**,queue/service}',
+    'log/host/{host-queues,queue-files,read-only-queues}.ts':
+      'runtime/** log/{shared,client,append,raw,queue/service,host}',
     'log/host':
-      'runtime/** log/{shared,values,lanes,pool,write,client,forward,direct,append,read,maintenance,transaction,groups/**,schedule}',
+      'runtime/** log/{shared,values,lanes,pool,write,client,forward,direct,append,read,maintenance,transaction,groups/**,schedule,queue/service}',
     'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,direct,append,read,groups/coordinator,host}',
-    log: 'runtime/** log/**',
+    'log log/queue/job-queue.ts': 'runtime/** log/**',
     // The actor system. Its kernel is pure: threads, clocks and transports are passed to it.
     'system/kernel': 'runtime runtime/tracing',
     'system/remote': 'runtime system/kernel',

@@ -22,6 +22,8 @@ const SHARED_ENTRIES = [
   'entities/runner.actor.js',
   'log/schedule/scheduler.js',
   'log/shared/schedule.js',
+  'log/queue/service/queue-services.js',
+  'log/shared/queue.js',
   'log/transaction/coordinator.js',
   'log/transaction/closed-batches.js',
   'log/host/event-warnings.js',

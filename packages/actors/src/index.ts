@@ -82,6 +82,20 @@ export type {
 export { Slots } from './log/groups/each/slots.js'
 export type { PublishedStats, PublishedWriter } from './log/host/published-stats.js'
 export type { BackupOptions } from './log/maintenance/backup.js'
+export type { JobQueue } from './log/queue/job-queue.js'
+export type {
+  AddedJob,
+  AddOptions,
+  JobContext,
+  JobCounts,
+  JobHandler,
+  JobInfo,
+  JobOptions,
+  ListJobsOptions,
+  QueueOptions,
+  WorkOptions,
+} from './log/queue/queue-options.js'
+export type { QueueWorker } from './log/queue/queue-worker.js'
 export type { Batch, LogRecord, RecordJson } from './log/read/batch.js'
 export type { Gap } from './log/read/gap.js'
 export type { Positioned } from './log/read/positions.js'
@@ -158,6 +172,7 @@ export type {
   TopicOptions,
   TrimOptions,
 } from './log/shared/options.js'
+export type { JobState } from './log/shared/queue.js'
 export type {
   GroupDeliveries,
   GroupLag,

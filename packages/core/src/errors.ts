@@ -46,6 +46,9 @@ export type WalrusErrorCode =
   | 'HANDLER_ABORTED'
   | 'HANDLER_CRASHED'
   | 'HANDLER_TIMEOUT'
+  | 'UNKNOWN_JOB'
+  | 'JOB_FAILED'
+  | 'JOB_CANCELLED'
 
 /** Details of an error. Which ones are set depends on the code. */
 export interface WalrusErrorDetails {

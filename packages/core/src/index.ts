@@ -153,6 +153,8 @@ export {
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { outputEntries } from './cursor/outputs.js'
 export { type CheckpointPolicy, ConsumerProgress, type CursorCommit } from './cursor/progress.js'
+export { Heap } from './cursor/queues.js'
+export { RateLimit } from './cursor/rate-limit.js'
 export { type DeliveryCounts, type DeliveryOrder, OPEN_BYTES_MAX, RetryScheduler } from './cursor/retry-scheduler.js'
 export { cursorsPastEnd, forgetKafkaMembers, rewindCursor } from './cursor/rewind.js'
 export { SharedWrites } from './cursor/shared-writes.js'
@@ -338,6 +340,7 @@ export {
   areJournalBatches,
   type BatchJudge,
   findOwner,
+  hasControlRecords,
   hasJournalName,
   hasSnapshotFrom,
   JOURNAL_SEARCH_BYTES,
@@ -345,6 +348,7 @@ export {
   type OffsetRange,
   ownedTopicError,
   ownerBySettings,
+  refusesAppends,
   requireSafeTrim,
 } from './log/topics/topic-owner.js'
 export { admitTopic, checkTopicRequest, dependsOnOwner, knownSettings } from './log/topics/topic-rules.js'

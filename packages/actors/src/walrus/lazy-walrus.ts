@@ -29,6 +29,7 @@ export class LazyWalrus implements Api {
   }
 
   topic: Api['topic'] = async (name: string, options?: TopicOptions) => (await this.#attached()).topic(name, options)
+  queue: Api['queue'] = async (name, options) => (await this.#attached()).queue(name, options)
   topics: Api['topics'] = async (...args) => (await this.#attached()).topics(...args)
   transaction: Api['transaction'] = (write, options) =>
     this.#attached().then((walrus) => walrus.transaction(write, options))

@@ -24,6 +24,8 @@ import { copyLogHandle } from '../log/host/log-handle.js'
 import type { LogHost } from '../log/host/log-host.js'
 import { type PublishedStats, readPublishedStats } from '../log/host/published-stats.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
+import type { JobQueue } from '../log/queue/job-queue.js'
+import type { QueueOptions } from '../log/queue/queue-options.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { ScanPools } from '../log/read/scan-pool.js'
 import type { ClusterState } from '../log/shared/cluster-state.js'
@@ -208,6 +210,12 @@ export class OpenWalrus extends Walrus {
       fileSystem: this.#fileSystem,
       groups: this.#groups,
     })
+  }
+
+  async queue<In, Out>(name: string, options: QueueOptions = {}): Promise<JobQueue<In, Out>> {
+    this.#client.requireAccepting()
+    const { JobQueue } = await loadLater(() => import('../log/queue/job-queue.js'))
+    return JobQueue.open((settings) => this.topic<In>(name, settings), name, options, this.isReadOnly)
   }
 
   async transaction<Result>(

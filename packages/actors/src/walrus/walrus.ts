@@ -5,6 +5,8 @@ import type { Entities, EntitySubscribeOptions } from '../entities/routing/entit
 import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { PublishedStats } from '../log/host/published-stats.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
+import type { JobQueue } from '../log/queue/job-queue.js'
+import type { QueueOptions } from '../log/queue/queue-options.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { ClusterState } from '../log/shared/cluster-state.js'
 import type { CallOptions, TopicOptions } from '../log/shared/options.js'
@@ -132,6 +134,14 @@ export abstract class Walrus {
     write: (transaction: Transaction) => Result,
     options?: CallOptions,
   ): Promise<Awaited<Result>>
+
+  /**
+   * Opens a queue of jobs, and creates it if it does not exist. `In` is the type of the jobs' inputs, and `Out` that of their results. A queue is
+   * stored in the topic of the same name, so `deleteTopic` deletes it. Rejects with `TOPIC_MISMATCH` if that topic is not a queue. See
+   * docs/guide/jobs.md.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: see `CodecValues`
+  abstract queue<In = any, Out = any>(name: string, options?: QueueOptions): Promise<JobQueue<In, Out>>
 
   /** The settings of all topics. */
   abstract topics(options?: CallOptions): Promise<TopicInfo[]>

@@ -14,6 +14,7 @@ const NEVER_HELD: readonly string[] = [
   'endDirect',
   'append',
   'attend',
+  'queue',
   'ends',
   'histories',
 ] satisfies (keyof OwnerCalls)[]
@@ -25,6 +26,7 @@ const NEVER_HELD: readonly string[] = [
  */
 export class DirectConnection {
   readonly #owner: Owner
+  readonly #process: number
   readonly #start: (call: CallMessage) => void
   #channel: Channel | undefined
   #session: DirectSession | undefined
@@ -32,7 +34,8 @@ export class DirectConnection {
   #frames = 0
   readonly #held: CallMessage[] = []
 
-  constructor(owner: Owner, start: (call: CallMessage) => void) {
+  constructor(owner: Owner, process: number, start: (call: CallMessage) => void) {
+    this.#process = process
     this.#owner = owner
     this.#start = start
   }
@@ -42,7 +45,7 @@ export class DirectConnection {
     const { log, isClosing } = this.#owner
     if (log === undefined || isClosing) return undefined
     this.close()
-    const session = log.serveDirectly(this.#owner, channel)
+    const session = log.serveDirectly(this.#owner, channel, this.#process)
     this.#channel = channel
     this.#session = session
     this.#frames = frames

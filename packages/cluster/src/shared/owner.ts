@@ -3,7 +3,7 @@ import type { LogEvent } from '@walrus-log/actors/internal/log/shared/events.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
 import { OwnerGroups } from './owner-groups.js'
-import { commonVersion, isGreeting, PROCESSES_MAX, VERSIONS, type Welcome, YIELD } from './protocol.js'
+import { commonVersion, isGreeting, PROCESSES_MAX, processIdOf, VERSIONS, type Welcome, YIELD } from './protocol.js'
 import { OwnerSession, type SessionOwner } from './session.js'
 import type { Channel, SharedMachine } from './shared-machine.js'
 
@@ -87,6 +87,7 @@ export class Owner implements SessionOwner {
         lock: { release: () => this.#release() },
         onEvent: (event) => this.#onEvent(event),
         onFailed: (error) => this.#onFailure(error),
+        isAlive: (process) => this.#isAlive(process),
         onTopicChanged: (topic) => {
           for (const session of this.#sessions()) session.topicChanged(topic)
         },
@@ -110,6 +111,15 @@ export class Owner implements SessionOwner {
       return { error, ...end }
     } finally {
       this.#release()
+    }
+  }
+
+  #isAlive(process: number): boolean {
+    try {
+      return this.#machine.consumers().some((name) => processIdOf(name) === process)
+    } catch {
+      // If the folder cannot be listed, the missing heartbeats decide.
+      return true
     }
   }
 

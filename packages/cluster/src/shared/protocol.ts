@@ -12,14 +12,16 @@
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import type { ServedCalls } from '@walrus-log/actors/internal/log/raw/served-log.js'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
 import type { OwnerState, OwnerUpdate } from '@walrus-log/actors/internal/log/shared/sharing.js'
-import type {
-  EncodedError,
-  GroupAnswer,
-  GroupChange,
-  GroupCursors,
-  GroupQuestion,
-  MemberAnswer,
+import {
+  type EncodedError,
+  type GroupAnswer,
+  type GroupChange,
+  type GroupCursors,
+  type GroupQuestion,
+  type MemberAnswer,
+  producerIdOf,
 } from '@walrus-log/core'
 
 export type SharedLogVersions = readonly [min: number, max: number]
@@ -64,6 +66,8 @@ export interface OwnerCalls extends ServedCalls {
   /** Version 2. See `SharedCalls`. */
   sentDirectly(frames: number): void
   endDirect(): void
+  /** Version 2. See `Destination.queue`. */
+  queue(request: QueueRequest): unknown
   /** See `GroupCoordinator.attend`. */
   attend(member: DistantMember): Attendance | null
   leave(id: number): void
@@ -84,6 +88,9 @@ export function isGreeting(message: unknown): message is Greeting {
     typeof isPreferred === 'boolean'
   )
 }
+
+/** Identifies a process to the queues' services, which store it with its workers' jobs. */
+export const processIdOf: (name: string) => number = producerIdOf
 
 /** The highest version that both sides speak. */
 export function commonVersion([min, max]: SharedLogVersions, own = VERSIONS): number | undefined {

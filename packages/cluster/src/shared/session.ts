@@ -11,7 +11,7 @@ import {
 } from '@walrus-log/core'
 import { DirectConnection } from './direct-connection.js'
 import type { OwnerGroups } from './owner-groups.js'
-import { CAN_OWN, type Greeting, type OwnerCalls } from './protocol.js'
+import { CAN_OWN, type Greeting, type OwnerCalls, processIdOf } from './protocol.js'
 import type { Channel } from './shared-machine.js'
 
 /** What a session needs of its owner. */
@@ -41,7 +41,7 @@ const EARLY = ['ping', 'news', 'prefer', 'canOwn', 'depart']
 
 /**
  * The owner's end of one process's connection. Calls start in the order in which they arrive. When the connection ends, the process's
- * consumers leave their groups at once, because that proves that it has died or closed the log.
+ * consumers leave their groups and its workers lose their jobs at once, because that proves that it has died or closed the log.
  */
 export class OwnerSession {
   isPreferred: boolean
@@ -55,6 +55,7 @@ export class OwnerSession {
   readonly #owner: SessionOwner
   readonly #channel: Channel
   readonly #isOwn: boolean
+  readonly #process: number
   readonly #members = new Set<number>()
   readonly #unclaimed: Set<number>
   /** The calls that arrived before the files were open. Undefined once they have started. */
@@ -68,7 +69,8 @@ export class OwnerSession {
   constructor(owner: SessionOwner, channel: Channel, greeting: Greeting, { version, key, isOwn }: SessionTerms) {
     this.version = version
     this.key = key
-    this.direct = new DirectConnection(owner, (call) => this.#start(call))
+    this.#process = processIdOf(greeting.process)
+    this.direct = new DirectConnection(owner, this.#process, (call) => this.#start(call))
     this.isPreferred = greeting.isPreferred
     this.#owner = owner
     this.#channel = channel
@@ -141,6 +143,7 @@ export class OwnerSession {
     },
     sentDirectly: () => {},
     endDirect: () => this.direct.close(),
+    queue: (request) => this.#owner.log!.queue(request, this.#process),
     attend: (member) => this.#attend(member),
     leave: (id) => this.#leave(id),
     groups: (topic) => this.#owner.groups.groups(topic),
@@ -210,6 +213,7 @@ export class OwnerSession {
     this.direct.end()
     this.#onCanOwn?.(false)
     for (const id of [...this.#members]) this.#leave(id)
+    if (!this.#owner.isClosing) this.#owner.log?.processEnded(this.#process)
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
 import { STORE_FENCED } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { BeforeSend } from '@walrus-log/actors/internal/log/shared/destination.js'
+import { isQueueChange, isQueuePoll } from '@walrus-log/actors/internal/log/shared/queue.js'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   afterDoubt,
@@ -193,6 +194,16 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     },
     scheduledCount: (topic, createdMs) => client.ask(about(topic), 'scheduledCount', { topic, createdMs }),
     scheduledRecords: (query) => client.ask(about(query.topic), 'scheduledRecords', query),
+    async queue(request) {
+      // The next owner can then tell whether the process's workers are alive.
+      if (request.op === 'take' || request.op === 'beat') machine.register()
+      const what = `a call of queue ${request.topic}`
+      return client.ask(
+        isQueuePoll(request) ? NO_TIMEOUT : isQueueChange(request) ? repeatable(what) : { what },
+        'queue',
+        request,
+      )
+    },
     transact(request, beforeSend) {
       const remedy = 'check whether its records were appended before you repeat it'
       // A restarted forwarding thread repeats the request too.

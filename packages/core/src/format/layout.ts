@@ -90,6 +90,8 @@ export const OFFSET_DELTA_BYTES = 4
 
 /** Named producers have ids from 2^52 up. Unnamed producers have ids below 2^48. */
 export const NAMED_PRODUCER_ID_MIN = 2 ** 52
+/** The id of the batches in which a queue's service stores its state. No client can use it, because it is in neither range. */
+export const QUEUE_PRODUCER_ID = NAMED_PRODUCER_ID_MIN - 1
 /** In a cluster, unnamed producers also use the named range, from this id up. Ids of named producers stay below it. */
 export const UNNAMED_PRODUCER_ID_MIN = NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50
 

@@ -1,6 +1,7 @@
 import type { History, TopicConfig, TopicRequest } from '@walrus-log/core'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { SentClusterState } from '../shared/cluster-state.js'
+import type { RelayedRequest } from '../shared/queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import type { TransactionReply, TransactionRequest } from '../shared/transactions.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
@@ -128,6 +129,8 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   fill(request: FillRequest): Promise<FillReply>
   ahead(request: AheadRequest): Promise<boolean>
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
+  /** Resolves to the request's `QueueAnswer`. A read-only log answers only those that look. */
+  queue(request: RelayedRequest): Promise<unknown>
   /** Only for a writable log. */
   schedule?: (request: ScheduleRequest) => Promise<ScheduleReply>
   /** Only for a writable log. */

@@ -20,6 +20,8 @@ import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { Following, PushedWindow, Shortcut } from '../client/shortcut.js'
 import type { ReturnedLanes } from '../forward/messages.js'
 import { RemoteLane } from '../forward/remote-lane.js'
+import type { QueueRequest } from '../shared/queue.js'
+import { DirectCalls } from './direct-calls.js'
 import { DirectFollows, type FollowsLink } from './direct-follows.js'
 import { type DirectBatch, DirectLane } from './direct-lane.js'
 import { DirectPartition } from './direct-partition.js'
@@ -34,6 +36,7 @@ export interface Forwarder {
   /** See `SharedCalls.sentDirectly`. */
   sentDirectly(frames: number): void
   refresh(slot: number): Promise<unknown>
+  queue(request: QueueRequest): Promise<unknown>
 }
 
 /** The pause before connecting again to the same owner. */
@@ -70,6 +73,7 @@ export class DirectLink implements Shortcut, FollowsLink {
   /** By id. */
   readonly #unanswered = new Map<number, DirectBatch>()
   readonly #output = new frames.FrameWriter((frame) => this.#sendFrame(frame))
+  readonly #calls = new DirectCalls(this.#output, (request) => this.#forwarder.queue(request))
   /** The key of the forwarding thread's session, or 0 if it has none that offers a direct connection. */
   #offeredKey = 0
   #channel: frames.DirectChannel | undefined
@@ -157,6 +161,7 @@ export class DirectLink implements Shortcut, FollowsLink {
     this.#takeBack({ lanes: lanes.map((lane) => lane.leave()), silentMs, isDisconnected: true })
     this.#lanes.clear()
     this.#follows.onDisconnected()
+    this.#calls.onDisconnected()
   }
 
   #takeBack(returned: ReturnedLanes): void {
@@ -249,8 +254,8 @@ export class DirectLink implements Shortcut, FollowsLink {
     }
     this.#due.clear()
     this.#output.flush()
+    if (this.#isWaiting) this.#check ??= this.#client.machine.after(this.#checkMs, this.#checkOwner)
     if (this.#unanswered.size === 0) return
-    this.#check ??= this.#client.machine.after(this.#checkMs, this.#checkOwner)
     // The forwarding thread must know that this process has changed the log.
     if (!this.#hasSentBatches) this.#forwarder.sentDirectly(0)
     this.#hasSentBatches = true
@@ -271,9 +276,20 @@ export class DirectLink implements Shortcut, FollowsLink {
     this.#flushSoon()
   }
 
+  /** Returns undefined if the request must go through the forwarding thread. */
+  maybeCall(request: QueueRequest): Promise<unknown> | undefined {
+    const answer = this.key === 0 ? undefined : this.#calls.maybeCall(request)
+    if (answer !== undefined) this.#flushSoon()
+    return answer
+  }
+
+  get #isWaiting(): boolean {
+    return this.#unanswered.size + this.#calls.awaited > 0
+  }
+
   readonly #checkOwner = (): void => {
     this.#check = undefined
-    if (this.#unanswered.size === 0) return
+    if (!this.#isWaiting) return
     if (this.#silentChecks === undefined) {
       this.#silentChecks = 0
       this.#output.request(frames.PING, 0, 0)
@@ -285,6 +301,7 @@ export class DirectLink implements Shortcut, FollowsLink {
     while (items.next()) {
       const { kind, id } = items
       if (kind === frames.ACK || kind === frames.FAIL) this.#onAnswer(items)
+      else if (kind === frames.ANSWER) this.#calls.onAnswer(items)
       else if (kind === frames.END) this.#follows.onEnd(id)
       else if (kind === frames.PONG) this.#silentChecks = undefined
       else {

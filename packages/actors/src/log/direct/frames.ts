@@ -5,7 +5,7 @@
 //   client: frames of requests, which the owner starts in order
 //   owner:  frames of replies, in any order
 //
-// A frame holds the items of one turn. Each item has a head, a request then its topic's name, and either may end with batches.
+// A frame holds the items of one turn. Each item has a head, a request then its topic's name, and either may end with batches or msgpack.
 
 import { types } from 'node:util'
 import { align8 } from '@walrus-log/core'
@@ -22,6 +22,8 @@ export interface DirectChannel {
   close(): void
 }
 
+/** A request to a queue, in msgpack. Answered by `ANSWER`. */
+export const CALL = 0
 /** Answered by `ACK` or `FAIL`. Its flag is set if the lane has no earlier batch in flight. */
 export const APPEND = 1
 /** Starts, changes or ends the subscription with this id. Its flag is one of the three below. */
@@ -40,6 +42,11 @@ export const TAIL = 6
 /** The owner has ended a subscription. */
 export const END = 7
 export const PONG = 8
+/** A piece of a call's answer, in msgpack. Its flag is one of the three below. After a failure, the client repeats the call the usual way. */
+export const ANSWER = 9
+export const ANSWER_ENDS = 0
+export const ANSWER_CONTINUES = 1
+export const ANSWER_FAILED = 2
 
 /** A larger batch goes through the forwarding thread, which sends it while the main thread fills the next one. */
 export const BATCH_BYTES_MAX = 32 * 1024
@@ -121,11 +128,24 @@ export class FrameWriter {
     view.setFloat64(at + NUMBERS_AT + 40, ends?.position ?? NONE, true)
   }
 
+  call(id: number, request: Uint8Array): void {
+    this.request(CALL, 0, id, NO_PARTITION, request)
+  }
+
+  /** Without `bytes`, the call has failed. */
+  answer(id: number, bytes: Uint8Array | undefined): void {
+    if (bytes === undefined) return this.reply(ANSWER, ANSWER_FAILED, id)
+    for (let at = 0; at < bytes.length; at += PUSH_BYTES_MAX) {
+      const flag = at + PUSH_BYTES_MAX < bytes.length ? ANSWER_CONTINUES : ANSWER_ENDS
+      this.reply(ANSWER, flag, id, NONE, undefined, bytes.subarray(at, at + PUSH_BYTES_MAX))
+    }
+  }
+
   /** Returns the item's position. */
   #add(kind: number, flag: number, headBytes: number, batches: Uint8Array): number {
     if (this.#end >= FRAME_BYTES_FULL) this.flush()
     const at = this.#end
-    this.#end += headBytes + batches.length
+    this.#end += headBytes + align8(batches.length)
     if (this.#end > this.#bytes.length) {
       const bytes = Buffer.allocUnsafeSlow(Math.min(2 * this.#end, this.#end + FRAME_BYTES_FULL))
       this.#bytes.copy(bytes, 0, 0, at)
@@ -136,6 +156,7 @@ export class FrameWriter {
     this.#view.setUint8(at + FLAG_AT, flag)
     this.#view.setUint32(at + BATCHES_BYTES_AT, batches.length, true)
     if (batches.length > 0) this.#bytes.set(batches, at + headBytes)
+    for (let pad = at + headBytes + batches.length; pad < this.#end; pad++) this.#bytes[pad] = 0
     return at
   }
 
@@ -152,6 +173,7 @@ export class FrameItems {
   readonly #view: DataView
   #at = 0
   #batchesAt = 0
+  #batchesBytes = 0
   #end = 0
 
   constructor(frame: Uint8Array) {
@@ -167,7 +189,8 @@ export class FrameItems {
     this.#at = at
     this.#batchesAt =
       at + (this.kind < ACK ? REQUEST_BYTES : REPLY_BYTES) + align8(view.getUint16(at + NAME_BYTES_AT, true))
-    this.#end = this.#batchesAt + view.getUint32(at + BATCHES_BYTES_AT, true)
+    this.#batchesBytes = view.getUint32(at + BATCHES_BYTES_AT, true)
+    this.#end = this.#batchesAt + Math.ceil(this.#batchesBytes / 8) * 8
     if (this.#end > this.#frame.length) throw new RangeError('an item extends beyond its frame')
     return true
   }
@@ -186,7 +209,7 @@ export class FrameItems {
 
   get batches(): Uint8Array {
     const frame = this.#frame
-    return new Uint8Array(frame.buffer, frame.byteOffset + this.#batchesAt, this.#end - this.#batchesAt)
+    return new Uint8Array(frame.buffer, frame.byteOffset + this.#batchesAt, this.#batchesBytes)
   }
 
   /** Of a request. */

@@ -38,6 +38,7 @@ import { logLosses, staleTrimError } from '../shared/losses.js'
 import type { Machine } from '../shared/machine.js'
 import { SharedDenials } from '../shared/shared-denials.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
+import { WorkerRelay } from '../shared/worker-relay.js'
 import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
 import { ForwardedLane, type ForwardedLaneOptions } from './forwarded-lane.js'
@@ -102,6 +103,7 @@ export class ForwardingLoop {
   readonly #losses: LossWatch
   readonly #denials: SharedDenials
   readonly #blocked: BlockedThreads
+  readonly #workers: WorkerRelay
   readonly #partitions = new Map<number, OpenPartition>()
   readonly #lanes = new Map<number, ForwardedLane>()
   /** The lanes that another thread has served until now. */
@@ -123,6 +125,7 @@ export class ForwardingLoop {
     this.#losses = new LossWatch(memory, options.destination, (slot) => this.#lost(slot))
     this.#denials = new SharedDenials(memory)
     this.#blocked = new BlockedThreads(memory.words, machine)
+    this.#workers = new WorkerRelay(memory.words, machine, (request) => options.destination.queue!(request))
     this.#ready = new ReadyBits(memory, writer)
     this.#attention = new SlotBits(memory.words, at + WRITER_ATTENTION_AT)
     this.#bell = new EventedDoorbell(memory.words, at + WRITER_DOORBELL_AT, machine.waitWhile)
@@ -169,6 +172,7 @@ export class ForwardingLoop {
       for (const batch of request.batches) this.#checkGrowth(batch)
       return this.#losses.transact(request)
     },
+    queue: (request) => this.#workers.handle(request),
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
     scheduledRecords: (query) => this.#options.destination.scheduledRecords(query),
     histories: (topic) => this.#options.destination.histories(topic),
@@ -535,6 +539,7 @@ export class ForwardingLoop {
     this.#bell.close()
     const { destination, machine } = this.#options
     try {
+      await this.#workers.close()
       if (destination.finish !== undefined) await destination.finish()
     } finally {
       // Resolve only after the reply to this call has been sent.

@@ -7,6 +7,7 @@ import type { FillReply } from '../pool/tasks.js'
 import type { SentClusterState } from '../shared/cluster-state.js'
 import type { Attendance, Destination, DistantMember, PartitionEnds } from '../shared/destination.js'
 import type { DestinationPlace } from '../shared/options.js'
+import type { RelayedRequest } from '../shared/queue.js'
 import type { SharedCalls } from '../shared/sharing.js'
 import type { WriterPartition } from '../write/messages.js'
 
@@ -80,6 +81,7 @@ export interface ForwardingCalls
   awaitGrowth(): TopicGrowth[]
   /** Copies acknowledged batches, starting at an offset, into the log's arena. */
   fetch(request: FetchRequest): FillReply
+  queue(request: RelayedRequest): unknown
   deleteTopic(name: string): void
   /** Returns the partition's first offset. See `TrimRequest` for `losses`. */
   trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean, losses?: number): number

@@ -33,6 +33,8 @@ export interface DeadLetter {
   isEdited?: true
 }
 
+export type FailedRecord = Pick<LogRecord<unknown>, 'key' | 'bytes' | 'headers' | 'partition' | 'offset' | 'timestamp'>
+
 /** The maximum number of attempts to write a dead letter. Retries are needed if its topic is deleted during the write. */
 const PUT_ATTEMPTS_MAX = 3
 
@@ -107,7 +109,7 @@ export class DeadLetters {
 
   /** Resolves when the letter is on disk, whatever the topic's durability, because the group's cursor then moves durably past the record. */
   async put(
-    record: LogRecord<unknown>,
+    record: FailedRecord,
     why: Pick<DeadLetter, 'topic' | 'group' | 'attempts'>,
     error: unknown,
   ): Promise<void> {
@@ -140,14 +142,14 @@ export class DeadLetters {
   }
 }
 
-function letterTooLarge({ partition, offset }: LogRecord<unknown>, topic: string, cause: unknown): WalrusError {
+function letterTooLarge({ partition, offset }: FailedRecord, topic: string, cause: unknown): WalrusError {
   const message = `the record at offset ${offset} of partition ${partition} of ${topic} has failed, and with the header of a dead letter it would exceed the limit of a record; make the handler accept or skip it`
   return new WalrusError('RECORD_TOO_LARGE', message, { topic, partition, offset, cause })
 }
 
 /** The headers of a record's dead letter. */
 export function letterHeaders(
-  record: LogRecord<unknown>,
+  record: FailedRecord,
   why: Pick<DeadLetter, 'topic' | 'group' | 'attempts'>,
   error: unknown,
 ): Record<string, unknown> {
@@ -173,7 +175,7 @@ const CAUSES_MAX = 8
 const STACK_LENGTH_MAX = 4000
 
 /** Cuts a long message first, so that the frames fit. */
-function stackOf(error: unknown): Pick<DeadLetter, 'stack'> {
+export function stackOf(error: unknown): Pick<DeadLetter, 'stack'> {
   try {
     const { stack } = error as Error
     const framesAt = Math.max(stack!.indexOf('\n    at '), 0)

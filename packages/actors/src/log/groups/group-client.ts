@@ -23,7 +23,7 @@ export interface OpenConsumer {
 }
 
 /** The identity that a member in this process reports to its group. */
-export const memberIdentity = (name?: string): MemberIdentity => ({
+export const memberIdentity = (name?: string): MemberIdentity & { host: string; pid: number } => ({
   host: hostname().slice(0, MEMBER_NAME_MAX),
   pid: process.pid,
   ...(name !== undefined && { name }),

@@ -23,6 +23,7 @@ export function answerAttachedThreads(client: LogClient, host: LogHost): void {
     const answers = clients.get(number)
     answers?.stop()
     clients.delete(number)
+    host.threadEnded?.(number)
     void freeHeldRuns(memory, number, () => answers?.isRunning('fetch') === true)
   })
   const taken = (): number[] =>

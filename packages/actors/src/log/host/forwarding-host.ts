@@ -49,6 +49,7 @@ import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, LogEvent } from '../shared/events.js'
 import { lossEpochOf, partitionLosses } from '../shared/losses.js'
 import type { Machine } from '../shared/machine.js'
+import type { RelayedRequest } from '../shared/queue.js'
 import { type PendingQuery, SCHEDULE_REMEDY, type ScheduleReply, type ScheduleRequest } from '../shared/schedule.js'
 import type { PartitionFiles } from '../shared/segment-readers.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
@@ -417,6 +418,17 @@ export class ForwardingHost implements LogHost {
 
   async purged(slot: TopicSlot, partition: number): Promise<number> {
     return this.#calls.purged(this.#require(slot).partitions[partition].slot)
+  }
+
+  queue(request: RelayedRequest): Promise<unknown> {
+    return this.#calls.queue(request)
+  }
+
+  threadEnded(client: number): void {
+    // This fails only if the forwarding thread has ended, and with it the heartbeats.
+    this.calls(false)
+      .queue({ op: 'ended', client })
+      .catch(() => {})
   }
 
   scheduledRecords = (query: PendingQuery) => this.#calls.scheduledRecords(query)

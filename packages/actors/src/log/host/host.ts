@@ -48,6 +48,7 @@ import { closedError, deletedTopicError, storeFencedError } from '../shared/erro
 import type { CursorEvent } from '../shared/events.js'
 import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledLogOptions } from '../shared/options.js'
+import type { RelayedRequest } from '../shared/queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
@@ -58,6 +59,7 @@ import type { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { TopicChangeQueue } from './changes.js'
 import { firstWriterAsStandIn } from './first-writer.js'
+import type { HostQueues } from './host-queues.js'
 import { HostSchedule } from './host-schedule.js'
 import type { HostServices } from './host-services.js'
 import { HostStore, STORE_SEGMENT_BYTES } from './host-store.js'
@@ -108,6 +110,9 @@ export class Host implements LogHost, GroupHost {
   readonly #histories: TopicHistories
   #services!: HostServices
   #schedule!: HostSchedule
+  /** Requests wait for this in order. */
+  #queues: Promise<HostQueues> | undefined
+  #isClosing = false
   #closing: Promise<void> | undefined
 
   private constructor(
@@ -286,7 +291,9 @@ export class Host implements LogHost, GroupHost {
   }
 
   beginClosing(): void {
+    this.#isClosing = true
     this.#schedule.stopDelivering()
+    void this.#ifQueues(({ services }) => services.stopGranting())
     this.#store?.beginClosing()
   }
 
@@ -551,6 +558,38 @@ export class Host implements LogHost, GroupHost {
     return this.#schedule.handle(request)
   }
 
+  /** See `QueueServices.handle` for `process`. */
+  async queue(request: RelayedRequest, process?: number): Promise<unknown> {
+    if (request.op !== 'leave') this.#requireUnfenced()
+    if (this.#closing !== undefined) throw closedError()
+    this.#queues ??= this.#loadQueues().catch((error) => {
+      this.#queues = undefined
+      throw error
+    })
+    return (await this.#queues).handle(request, process)
+  }
+
+  async #loadQueues(): Promise<HostQueues> {
+    const { HostQueues } = await loadLater(() => import('./host-queues.js'))
+    const queues = await HostQueues.open(this.#services, this.fileSystem, this.#options.owned?.isAlive)
+    if (this.#isClosing) queues.services.stopGranting()
+    return queues
+  }
+
+  #ifQueues(action: (queues: HostQueues) => unknown): Promise<unknown> | undefined {
+    return this.#queues?.then(action, () => {})
+  }
+
+  threadEnded(client: number): void {
+    if (this.#options.owned === undefined)
+      void this.#ifQueues((queues) => queues.handle({ op: 'ended', client }, undefined))
+  }
+
+  /** For a shared log: the process has died, or closed the log. */
+  processEnded(process: number): void {
+    void this.#ifQueues(({ services }) => services.endProcess(process))
+  }
+
   /** With `createdMs`, spares a later topic of the same name. */
   async deleteTopic(name: string, createdMs?: number): Promise<void> {
     requireNotReserved(name)
@@ -650,6 +689,8 @@ export class Host implements LogHost, GroupHost {
 
   async #close(): Promise<void> {
     const { words } = this.memory
+    // The queues' last entries need a log that is still open.
+    if (this.#queues !== undefined) await this.#ifQueues((queues) => queues.close())
     Atomics.store(words, HEADER_STATE_AT, STATE_CLOSING)
     wakeAll(this.memory, this.#partitions.slots)
     this.beginClosing()

@@ -24,6 +24,8 @@ export interface LogHost extends ControlCalls {
   poll(): void
   stats(): WalrusStats
   inspect(): Promise<InspectedLog>
+  /** Called when an attached thread has ended without closing the log. */
+  threadEnded?(client: number): void
   /** Called when `Walrus.close` starts. The store's time limit runs from this point. */
   beginClosing?(): void
   /** Resolves when the committed transactions are in their partitions, or cannot be appended. Undefined if there are none. */

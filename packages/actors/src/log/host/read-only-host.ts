@@ -33,6 +33,7 @@ import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { FollowedSchedule } from '../schedule/pending-records.js'
 import { closedError, deletedTopicError, readOnlyError } from '../shared/errors.js'
 import type { FilledLogOptions } from '../shared/options.js'
+import type { RelayedRequest } from '../shared/queue.js'
 import type { PendingQuery, PendingReply } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import { emptyStats, type InspectedLog, type WalrusStats } from '../shared/stats.js'
@@ -41,6 +42,7 @@ import { partitionReader } from './host-services.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
+import type { ReadOnlyQueues } from './read-only-queues.js'
 import { sizeByFiles, topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
 import { WatermarkFollower } from './watermark-follower.js'
@@ -68,6 +70,8 @@ export class ReadOnlyHost implements LogHost {
   #changes: Promise<unknown> = Promise.resolve()
   /** Set once the schedule's topic has been found. */
   #schedule: { place: TopicPlace; followed: FollowedSchedule } | undefined
+  #client!: LogClient
+  #queues: Promise<ReadOnlyQueues> | undefined
   #closing: Promise<void> | undefined
 
   private constructor(
@@ -113,6 +117,7 @@ export class ReadOnlyHost implements LogHost {
 
   /** Creates the groups, which use the log as an ordinary client. */
   begin(client: LogClient): void {
+    this.#client = client
     this.groups = new ReadOnlyGroups(this, client)
   }
 
@@ -360,6 +365,22 @@ export class ReadOnlyHost implements LogHost {
     return this.#pool.store.readCursors(directory, from, end)
   }
 
+  async queue(request: RelayedRequest): Promise<unknown> {
+    if (request.op === 'attend' || request.op === 'ended') throw readOnlyError('a worker')
+    // This also finds the writer's trims.
+    await this.recheck(request.topic)
+    if (this.#closing !== undefined) throw closedError()
+    const place = this.#topics.get(request.topic)
+    if (place?.config.createdMs !== request.createdMs) throw deletedTopicError(request.topic)
+    this.#queues ??= loadLater(() => import('./read-only-queues.js'))
+      .then(({ ReadOnlyQueues }) => ReadOnlyQueues.open(this.#client, this.fileSystem))
+      .catch((error) => {
+        this.#queues = undefined
+        throw error
+      })
+    return (await this.#queues).handle(request, place)
+  }
+
   async joinGroup(request: JoinRequest): Promise<number> {
     const place = this.#topics.get(request.topic)
     if (place === undefined || place.config.createdMs !== request.createdMs) throw deletedTopicError(request.topic)
@@ -419,6 +440,7 @@ export class ReadOnlyHost implements LogHost {
   async #close(): Promise<void> {
     await this.#changes.catch(() => {})
     await this.#follower.close()
+    await this.#queues?.then((queues) => queues.close()).catch(() => {})
     Atomics.store(this.memory.words, HEADER_STATE_AT, STATE_CLOSED)
     wakeAll(this.memory, this.#slots.used)
     await this.#pool.close()

@@ -44,6 +44,7 @@ import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { LogEvent } from '../shared/events.js'
 import { thisMachine } from '../shared/machine.js'
 import type { FilledLogOptions } from '../shared/options.js'
+import type { QueueRequest, RelayedRequest } from '../shared/queue.js'
 import type { PartitionFiles } from '../shared/segment-readers.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { LogOwnership, OwnerState, OwnerUpdate, SharedCalls, SharedLogData } from '../shared/sharing.js'
@@ -228,6 +229,7 @@ export class SharedHost extends ForwardingHost {
       takeBack: (returned) => void calls.takeBack(returned).catch(() => {}),
       sentDirectly: (frames) => void this.#background.sentDirectly(frames).catch(() => {}),
       refresh: (slot) => calls.refresh([slot]),
+      queue: (request) => super.queue(request),
     }
     this.#direct = new DirectLink(client, connect, forwarder, timeoutMsOf(this.#options))
     this.#direct.offer(this.#state!.key ?? 0)
@@ -240,6 +242,10 @@ export class SharedHost extends ForwardingHost {
 
   protected override beforeCall(name: keyof ForwardingCalls): void {
     if (CHANGES.includes(name)) this.#direct?.beforeCall()
+  }
+
+  override queue(request: RelayedRequest): Promise<unknown> {
+    return this.#direct?.maybeCall(request as QueueRequest) ?? super.queue(request)
   }
 
   override async ends(topic: string, partition?: number, mark?: EndMark): Promise<number[]> {

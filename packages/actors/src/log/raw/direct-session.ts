@@ -4,6 +4,8 @@ import { queueMicrotask } from '../../runtime/timers.js'
 import * as frames from '../direct/frames.js'
 import { decodeRefusal } from '../lanes/outcome.js'
 import type { DistantPartition, PartitionEnds } from '../shared/destination.js'
+import type { QueueRequest } from '../shared/queue.js'
+import { pack, unpack } from '../values/msgpack.js'
 import type { TailFollower } from './served-tail.js'
 import type { ServedAppend, ServedTopic } from './served-topic.js'
 
@@ -21,6 +23,7 @@ export interface ServedTopics {
   /** Returns at once, so that appends keep their order. */
   served(name: string): ServedTopic
   opened(key: DistantPartition): Promise<ServedTopic>
+  queue(request: QueueRequest): Promise<unknown>
 }
 
 interface Subscription extends TailFollower {
@@ -50,12 +53,24 @@ export class DirectSession {
     for (const items = new frames.FrameItems(frame); items.next(); ) {
       const { kind, flag, id } = items
       if (kind === frames.PING) this.#reply(frames.PONG, 0, 0)
-      else if (kind !== frames.APPEND && kind !== frames.FOLLOW) throw new RangeError(`${kind} is not a request`)
+      else if (kind > frames.PING) throw new RangeError(`${kind} is not a request`)
       // The client repeats it at the next owner.
       else if (this.#owner.isClosing) continue
       else if (kind === frames.APPEND) this.#append(id, items.key, flag === 1, items.batches)
+      else if (kind === frames.CALL) this.#call(id, unpack(items.batches) as QueueRequest)
       else this.#follow(id, items.key, flag)
     }
+  }
+
+  #call(id: number, request: QueueRequest): void {
+    const answer = (bytes?: Uint8Array): void => {
+      this.#output.answer(id, bytes)
+      this.#flushSoon()
+    }
+    this.#topics.queue(request).then(
+      (value) => answer(pack(value, 'answer')),
+      () => answer(),
+    )
   }
 
   #append(id: number, { topic, createdMs, partition }: DistantPartition, isFirst: boolean, batch: Uint8Array): void {
@@ -103,6 +118,10 @@ export class DirectSession {
 
   #reply(kind: number, flag: number, id: number, value?: number, ends?: PartitionEnds, batches?: Uint8Array): void {
     this.#output.reply(kind, flag, id, value, ends, batches)
+    this.#flushSoon()
+  }
+
+  #flushSoon(): void {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
     queueMicrotask(this.#flush)

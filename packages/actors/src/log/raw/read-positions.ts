@@ -1,7 +1,9 @@
-import { batchBaseOffset, batchLength, type ReadPosition, type Region } from '@walrus-log/core'
+import { batchBaseOffset, batchLength, INDEX_INTERVAL_BYTES, type ReadPosition, type Region } from '@walrus-log/core'
 
 const WINDOWS_MAX = 32
 const ENDS_MAX = 4
+/** Enough for the part of an open segment that its index lacks. */
+const MARKS_MAX = 128
 /** The distance between cached positions. A reader that continues between two of them rereads at most about this many bytes. */
 const SPACING_BYTES = 8 * 1024
 
@@ -23,6 +25,8 @@ export class ReadPositions {
   /** Both lists are ordered oldest first. */
   readonly #windows: KnownWindow[] = []
   readonly #ends: ReadPosition[] = []
+  /** Spread over the latest segment that was read, for readers that jump. */
+  #marks: ReadPosition[] = []
 
   find(offset: number): SearchStart {
     const window = this.#windows.findLast(({ offsets, next }) => offsets[0] <= offset && offset <= next.offset)
@@ -34,7 +38,8 @@ export class ReadPositions {
     let floor = this.#ends.findLast((end) => end.offset <= offset)
     if (floor?.offset === offset) return floor
     for (const { next } of this.#windows) if (next.offset <= offset && next.offset > (floor?.offset ?? -1)) floor = next
-    return { offset, floor }
+    const mark = this.#marks.findLast((known) => known.offset <= offset)
+    return { offset, floor: mark !== undefined && mark.offset > (floor?.offset ?? -1) ? mark : floor }
   }
 
   /** Caches the positions of the batches in `region`. They take up `bytes`, and end at `next`. */
@@ -46,13 +51,23 @@ export class ReadPositions {
       window.offsets.push(batchBaseOffset(region, at))
       window.positions.push(next.position - bytes + at)
     }
+    this.#mark(next)
     this.#windows.push(window)
     if (this.#windows.length > WINDOWS_MAX) this.#windows.shift()
+  }
+
+  #mark(position: ReadPosition): void {
+    const last = this.#marks.at(-1)
+    if (last === undefined || position.baseOffset > last.baseOffset) this.#marks = [position]
+    else if (position.baseOffset === last.baseOffset && position.position >= last.position + INDEX_INTERVAL_BYTES)
+      this.#marks.push(position)
+    if (this.#marks.length > MARKS_MAX) this.#marks.shift()
   }
 
   /** Remembers the position of a high watermark. */
   addEnd(end: ReadPosition): void {
     if (this.#ends.at(-1)?.offset === end.offset) return
+    this.#mark(end)
     this.#ends.push(end)
     if (this.#ends.length > ENDS_MAX) this.#ends.shift()
   }

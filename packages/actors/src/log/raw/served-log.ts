@@ -30,11 +30,12 @@ import { deletedTopicError } from '../shared/errors.js'
 import type { LogEvent } from '../shared/events.js'
 import { loadFileSystem } from '../shared/file-system.js'
 import type { FilledLogOptions, OwnedFiles, StoreCredentials, StoreOptions } from '../shared/options.js'
+import type { QueueRequest } from '../shared/queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import type { Mirroring, OwnerState, SharedLogData } from '../shared/sharing.js'
 import { EarlyThreads } from '../shared/thread-entries.js'
 import type { TransactionReply, TransactionRequest } from '../shared/transactions.js'
-import { type DirectOwner, DirectSession } from './direct-session.js'
+import { type DirectOwner, DirectSession, type ServedTopics } from './direct-session.js'
 import type { RawServices } from './raw-partition.js'
 import { RawReader } from './raw-reader.js'
 import { type ServedAppend, type ServedBatch, ServedTopic } from './served-topic.js'
@@ -80,7 +81,11 @@ export interface OwnedLog {
   state(): Pick<OwnerState, 'storeUrl' | 'isFenced' | 'stats' | 'handle'>
   /** Opens the topic. Without `createdMs`, any topic of that name will do. */
   configOf(topic: string, createdMs?: number): Promise<TopicConfig>
-  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>): DirectSession
+  /** `process` identifies the client's process. */
+  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>, process: number): DirectSession
+  queue(request: QueueRequest, process: number): Promise<unknown>
+  /** The process's workers lose their jobs. */
+  processEnded(process: number): void
   /** Whether the cursor log exists. */
   hasCursors(): Promise<boolean>
   coordinatorParts(): Promise<CoordinatorParts>
@@ -148,7 +153,7 @@ export class ServedLog implements OwnedLog {
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
     const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
     const resumption = mirroring === 'mirrored' ? { isLastResort } : undefined
-    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed, resumption }
+    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed, isAlive: hooks.isAlive, resumption }
     const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
     // The host's threads have loaded the same module, so this does not fail.
     return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
@@ -211,12 +216,21 @@ export class ServedLog implements OwnedLog {
     return (await this.#topic({ topic, createdMs })).place!.config
   }
 
-  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>): DirectSession {
-    return new DirectSession(
-      { served: (name) => this.#served(name), opened: (key) => this.#topic(key) },
-      owner,
-      channel,
-    )
+  serveDirectly(owner: DirectOwner, channel: Omit<DirectChannel, 'listen'>, process: number): DirectSession {
+    const topics: ServedTopics = {
+      served: (name) => this.#served(name),
+      opened: (key) => this.#topic(key),
+      queue: (request) => this.queue(request, process),
+    }
+    return new DirectSession(topics, owner, channel)
+  }
+
+  queue(request: QueueRequest, process: number): Promise<unknown> {
+    return this.#host.queue(request, process)
+  }
+
+  processEnded(process: number): void {
+    this.#host.processEnded(process)
   }
 
   hasCursors(): Promise<boolean> {

@@ -1,4 +1,4 @@
-// Entities store control records among their events: reminder changes and deletions. Like Kafka's control records, these occupy offsets,
+// Entities store control records among their events: reminder changes and deletions. A queue stores its entries among its jobs. Like Kafka's control records, these occupy offsets,
 // but are hidden from readers, scans and consumers.
 
 import type { Batch, LogRecord } from './batch.js'

@@ -1,5 +1,5 @@
 import { isMainThread } from 'node:worker_threads'
-import { type FileSystem, isDate, offsetInAll, WalrusError, whenAborted } from '@walrus-log/core'
+import { type FileSystem, hasControlRecords, isDate, offsetInAll, WalrusError, whenAborted } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import { currentPartitions } from '../client/added-partitions.js'
@@ -70,7 +70,7 @@ export function readTopic<Value>(
     to === undefined
       ? readStored<Value>(client, topic, access, options, starts)
       : readBefore<Value>(client, topic, access, options, to)
-  return topic.config.owner === 'events' ? withoutControlRecords(batches) : batches
+  return hasControlRecords(topic.config.owner) ? withoutControlRecords(batches) : batches
 }
 
 /** Reads the partitions one at a time, because each has its own end offset. */

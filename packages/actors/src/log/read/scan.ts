@@ -2,6 +2,7 @@ import { pathToFileURL } from 'node:url'
 import {
   checkOptions,
   decodeError,
+  hasControlRecords,
   isError,
   isUrlObject,
   isWalrusError,
@@ -119,7 +120,7 @@ export async function scanTopic<Part>(
   const removeAbortListener = signal && whenAborted(signal, abort)
   const { skip, createdMs } = places[0]
   const { name, codec } = topic.config
-  const hidesControlRecords = topic.config.owner === 'events'
+  const hidesControlRecords = hasControlRecords(topic.config.owner)
   let isDone = false
   let isCold = false
   const plan = async (): Promise<Iterator<ScanSlice>> => {

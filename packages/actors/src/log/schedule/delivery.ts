@@ -2,6 +2,7 @@ import {
   backoffMs,
   inOrder,
   isDivergence,
+  refusesAppends,
   SCHEDULE_JOBS_MAX,
   SCHEDULE_TOPIC,
   shown,
@@ -157,7 +158,7 @@ export class ScheduleDelivery {
       return this.#onDropped()
     }
     await this.#settle()
-    this.#isOwned = config.owner != null
+    this.#isOwned = refusesAppends(config.owner)
     if (this.#isOwned) return this.#reportOwned()
     if (this.#isInDoubt) await this.#reconcile(config.partitions)
     const nowMs = this.#port.clock.dateMs()
@@ -375,7 +376,7 @@ export class ScheduleDelivery {
       const distinct = this.#pending?.intent.length ? ids() : new Set()
       if (this.#pending?.intent.some((part) => part.ids.some((id) => distinct.has(id)))) await this.#settle()
       const config = this.#isInDoubt ? await this.#port.configOf(this.#target) : undefined
-      if (config !== undefined && config.owner == null) {
+      if (config !== undefined && !refusesAppends(config.owner)) {
         await this.#settle()
         if (this.#isInDoubt) await this.#reconcile(config.partitions)
       }

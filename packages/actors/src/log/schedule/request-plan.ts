@@ -1,6 +1,6 @@
 // Decides what a request changes: which items its ids name, and whether each record is created, kept or replaced.
 
-import { type History, isSameRecord, type TopicConfig, WalrusError } from '@walrus-log/core'
+import { type History, isSameRecord, refusesAppends, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { checkCalendar, nextOccurrence } from '../../runtime/calendar.js'
 import type { DueClock } from '../../runtime/due-alarm.js'
 import {
@@ -25,7 +25,7 @@ export function checkRequest(
   { items, run }: ScheduleRequest,
   nowMs: number,
 ): void {
-  if ((items.length > 0 || run !== undefined) && owner != null) {
+  if ((items.length > 0 || run !== undefined) && refusesAppends(owner)) {
     const message = `topic ${name} holds the state of actors, so records cannot be scheduled for it; use remind() in an entity, or another topic`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
   }

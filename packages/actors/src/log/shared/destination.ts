@@ -19,6 +19,7 @@ import type {
 } from '@walrus-log/core'
 import type { SentClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
+import type { QueueRequest } from './queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
 import type { SharedCalls } from './sharing.js'
 import type { TransactionReply, TransactionRequest } from './transactions.js'
@@ -253,6 +254,8 @@ export interface Destination {
   scheduledCount(topic: string, createdMs: number): Promise<number | null>
   /** Lists the pending scheduled records of a topic. */
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
+  /** Passes a request to its queue's service, and repeats it after a failover. See `isQueuePoll` and `isQueueChange`. */
+  queue?(request: QueueRequest): Promise<unknown>
   /** Commits a transaction. */
   transact(request: TransactionRequest, beforeSend?: BeforeSend): Promise<TransactionReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */

@@ -221,6 +221,8 @@ export interface OwnedFiles {
   onTopicChanged(topic: string): void
   /** Called when background work that reports no event has failed. */
   onFailed(error: Error): void
+  /** Whether the process that made earlier requests to a queue is still alive. */
+  isAlive(process: number): boolean
   /** Set if the host's processes have kept the log open with its store. */
   resumption?: { isLastResort: boolean } | undefined
 }
@@ -337,7 +339,7 @@ const topicOptions = z.later(() =>
   z.optionsOf<TopicOptions & CallOptions>()({
     ...alterOptions().shape,
     codec: z.optional(z.enum(['bytes', 'utf8', 'json', 'msgpack'])),
-    owner: z.optional(z.nullable(z.enum(['journal', 'events', 'states', 'answers', 'inbox']))),
+    owner: z.optional(z.nullable(z.enum(['journal', 'events', 'states', 'answers', 'inbox', 'queue']))),
     create: z.optional(z.boolean()),
   }),
 )

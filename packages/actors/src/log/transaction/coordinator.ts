@@ -9,6 +9,7 @@ import {
   type KafkaGroups,
   type NewEntry,
   type PartitionKey,
+  refusesAppends,
   type Timer,
   type TopicConfig,
   TRANSACTION_BATCHES_MAX,
@@ -264,7 +265,7 @@ async function* configsOf(
 async function checkTargets(port: TransactionPort, targets: readonly PartitionKey[]): Promise<void> {
   for await (const [topic, config] of configsOf(port, targets)) {
     if (config === undefined) throw deletedTopicError(topic)
-    if (config.owner) throw ownedTargetError(topic)
+    if (refusesAppends(config.owner)) throw ownedTargetError(topic)
   }
 }
 

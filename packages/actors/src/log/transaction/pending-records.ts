@@ -7,6 +7,7 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_TIMESTAMP_DELTA_AT,
   Region,
+  refusesAppends,
   TRANSACTION_BATCHES_MAX,
   TRANSACTION_BYTES_MAX,
   WalrusError,
@@ -39,7 +40,7 @@ export class OutputTopic {
   #optionChecks = 0
 
   constructor(client: LogClient, place: TopicPlace) {
-    if (place.config.owner) throw ownedTargetError(place.config.name)
+    if (refusesAppends(place.config.owner)) throw ownedTargetError(place.config.name)
     this.client = client
     this.place = place
   }

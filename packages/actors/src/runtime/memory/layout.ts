@@ -290,7 +290,11 @@ export const STORE_WANTED_AT = STORE_DOORBELL_AT + LINE_WORDS
 /** One word per chunk of the arena; see `held-runs.ts`. Written by the owner of the run that begins at that chunk. */
 export const HELD_RUNS_AT = STORE_WANTED_AT + LINE_WORDS
 
-export const CONTROL_WORDS = HELD_RUNS_AT + ARENA_CHUNKS_MAX
+/** One word per worker of a queue; see `log/shared/worker-relay.ts`. Written by compare-and-exchange, by the worker and its relay. */
+export const QUEUE_WORKERS_AT = HELD_RUNS_AT + ARENA_CHUNKS_MAX
+export const QUEUE_WORKERS_MAX = 4096
+
+export const CONTROL_WORDS = QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX
 
 export const writerAt = (writer: number): number => WRITERS_AT + writer * WRITER_WORDS
 export const syncThreadAt = (writer: number, thread: number): number =>

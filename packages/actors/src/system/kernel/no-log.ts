@@ -17,6 +17,7 @@ const members: { [Name in keyof Walrus]: unknown } = {
   },
   isReadOnly: false,
   topic: refuse,
+  queue: refuse,
   transaction: refuse,
   topics: refuse,
   deleteTopic: refuse,

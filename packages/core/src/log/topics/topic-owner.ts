@@ -26,7 +26,14 @@ const SNAPSHOT_HEADERS = Buffer.from('\xa4kind\xa8snapshot', 'latin1')
 export const JOURNAL_SEARCH_BYTES = 8 * 1024 * 1024
 
 export const isTopicOwner = (value: unknown): value is TopicOwner =>
-  value === 'journal' || (typeof value === 'string' && Object.hasOwn(KIND_SUFFIXES, value))
+  value === 'journal' || value === 'queue' || (typeof value === 'string' && Object.hasOwn(KIND_SUFFIXES, value))
+
+/** Whether only the topic's owner may append to it. Anyone may add jobs to a queue. */
+export const refusesAppends = (owner: TopicOwner | null | undefined): boolean => owner != null && owner !== 'queue'
+
+/** Whether the owner stores control records among the topic's records. */
+export const hasControlRecords = (owner: TopicOwner | null | undefined): boolean =>
+  owner === 'events' || owner === 'queue'
 
 /** Infers the owner from topic settings alone. `configOf` returns another topic's settings. */
 export function ownerBySettings(
@@ -170,7 +177,9 @@ export function ownedTopicError(name: string, owner: TopicOwner, what: string, f
   const remedy =
     owner === 'journal' || owner === 'events'
       ? "to limit its size, set keepEvents in the actor's definition"
-      : 'leave it to the entities, which remove what they no longer need'
+      : owner === 'queue'
+        ? 'to limit its size, set keepMs or keepMax, or clear jobs'
+        : 'leave it to the entities, which remove what they no longer need'
   return new WalrusError(
     'INVALID_ARGUMENT',
     `${describeOwner(name, owner)}, and ${what} could destroy state; ${remedy}`,
@@ -182,5 +191,6 @@ export function ownedTopicError(name: string, owner: TopicOwner, what: string, f
 
 export function describeOwner(name: string, owner: TopicOwner): string {
   const topic = `topic ${JSON.stringify(name)}`
+  if (owner === 'queue') return `${topic} is a queue`
   return owner === 'journal' ? `${topic} is an actor's journal` : `${topic} holds the ${owner} of entities`
 }

@@ -40,8 +40,8 @@ export interface DurableEvery {
 /** What an acknowledgement guarantees, weakest first. See docs/guide/durability.md. */
 export type Durability = 'none' | 'os' | 'disk' | 'store' | DurableEvery
 
-/** The component that keeps its state in a topic. This is a journaled actor, or an entity kind, which has four topics. */
-export type TopicOwner = 'journal' | 'events' | 'states' | 'answers' | 'inbox'
+/** The component that keeps its state in a topic. This is a journaled actor, a queue, or an entity kind, which has four topics. */
+export type TopicOwner = 'journal' | 'events' | 'states' | 'answers' | 'inbox' | 'queue'
 
 /** A topic's settings, as stored in its `topic.json`. */
 export interface TopicConfig extends CleanupConfig {
@@ -403,6 +403,11 @@ export function newTopicConfig(
 export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
   const config = mergedTopicConfig(existing, request)
   const { name, partitions, initialPartitions = partitions } = existing
+  // Its records would all become jobs.
+  if (config.owner === 'queue' && existing.owner !== 'queue')
+    throw new WalrusError('TOPIC_MISMATCH', `topic ${JSON.stringify(name)} is not a queue; choose another name`, {
+      field: 'owner',
+    })
   // Refuse compaction once partitions have been added: keys may have moved, and their values in the old partitions would never be removed.
   if (config.cleanup === 'compact' && existing.cleanup !== 'compact' && initialPartitions < partitions) {
     throw new WalrusError(

@@ -1,0 +1,62 @@
+import { KeepAlive } from '../../runtime/lanes/doorbell.js'
+import type { QueueRequest } from '../shared/queue.js'
+import { pack, unpack } from '../values/msgpack.js'
+import * as frames from './frames.js'
+
+/** Other requests are rare, or would have to tell their callers of a repeat. */
+const DIRECT_OPS: readonly string[] = ['take', 'report', 'areNew', 'get', 'result']
+
+interface DirectCall {
+  request: QueueRequest
+  resolve(answer: unknown): void
+  /** The pieces of the answer so far. */
+  pieces: Uint8Array[] | undefined
+}
+
+/** The requests to queues that wait for the owner's answer on a direct connection. After any failure, the forwarding thread repeats them. */
+export class DirectCalls {
+  /** How many of them need pings. A take may wait for ever. */
+  awaited = 0
+  readonly #output: frames.FrameWriter
+  readonly #forward: (request: QueueRequest) => Promise<unknown>
+  readonly #calls = new Map<number, DirectCall>()
+  /** The connection does not keep the process alive. */
+  readonly #keepAlive = new KeepAlive()
+  #ids = 0
+
+  constructor(output: frames.FrameWriter, forward: (request: QueueRequest) => Promise<unknown>) {
+    this.#output = output
+    this.#forward = forward
+  }
+
+  /** Returns undefined if the request must go through the forwarding thread. A worker's first take does, because that registers the process. */
+  maybeCall(request: QueueRequest): Promise<unknown> | undefined {
+    if (!DIRECT_OPS.includes(request.op) || (request.op === 'take' && request.sequence <= 1)) return undefined
+    const bytes = pack(request, 'request')
+    if (bytes.length > frames.BATCH_BYTES_MAX) return undefined
+    this.#output.call(++this.#ids, bytes)
+    if (request.op !== 'take' && this.awaited++ === 0) this.#keepAlive.hold()
+    return new Promise((resolve) => this.#calls.set(this.#ids, { request, resolve, pieces: undefined }))
+  }
+
+  onAnswer({ id, flag, batches: payload }: frames.FrameItems): void {
+    const call = this.#calls.get(id)!
+    if (flag === frames.ANSWER_CONTINUES) {
+      call.pieces ??= []
+      return void call.pieces.push(Buffer.from(payload))
+    }
+    this.#calls.delete(id)
+    if (call.request.op !== 'take' && --this.awaited === 0) this.#keepAlive.release()
+    if (flag === frames.ANSWER_FAILED) call.resolve(this.#forward(call.request))
+    else call.resolve(unpack(call.pieces === undefined ? payload : Buffer.concat([...call.pieces, payload])))
+  }
+
+  onDisconnected(): void {
+    const calls = [...this.#calls.values()]
+    this.#calls.clear()
+    if (this.awaited > 0) this.#keepAlive.release()
+    this.#keepAlive.close()
+    this.awaited = 0
+    for (const { request, resolve } of calls) resolve(this.#forward(request))
+  }
+}

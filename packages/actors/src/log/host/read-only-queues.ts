@@ -1,0 +1,34 @@
+// Shows the queues of a read-only log. Loaded with the first request.
+
+import type { LogClient } from '../client/log-client.js'
+import type { TopicPlace } from '../client/place.js'
+import { QueueReader } from '../queue/service/queue-reader.js'
+import { readOnlyError } from '../shared/errors.js'
+import { loadFileSystem } from '../shared/file-system.js'
+import type { QueueRequest } from '../shared/queue.js'
+import { QueueFiles } from './queue-files.js'
+
+export class ReadOnlyQueues {
+  readonly #files: QueueFiles
+  readonly #readers = new WeakMap<TopicPlace, QueueReader>()
+
+  private constructor(files: QueueFiles) {
+    this.#files = files
+  }
+
+  static async open(client: LogClient, fileSystem: string | undefined): Promise<ReadOnlyQueues> {
+    return new ReadOnlyQueues(new QueueFiles(client, await loadFileSystem(fileSystem), fileSystem))
+  }
+
+  handle(request: QueueRequest, place: TopicPlace): Promise<unknown> {
+    const trim = (): Promise<never> => Promise.reject(readOnlyError('trimming a topic'))
+    const reader =
+      this.#readers.get(place) ?? new QueueReader(this.#files.logOf(place.config, place.partitions[0], trim))
+    this.#readers.set(place, reader)
+    return reader.handle(request, Date.now())
+  }
+
+  close(): void {
+    this.#files.reader.close()
+  }
+}

@@ -1,0 +1,49 @@
+// Turns what a queue's service sends into what an application sees.
+
+import { Region } from '@walrus-log/core'
+import type { SentJob } from '../shared/queue.js'
+import type { ValueCodec } from '../values/codec.js'
+import { unpack } from '../values/msgpack.js'
+import type { JobInfo } from './queue-options.js'
+import { headersOf, jobHeaderOf } from './service/queue-format.js'
+
+export function decodeValue(codec: ValueCodec, bytes: Uint8Array | null): unknown {
+  if (bytes === null) return null
+  // A region costs more than parsing a small input.
+  if (codec.name === 'json') return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
+  const region = Region.allocate(bytes.length)
+  region.put(0, bytes)
+  return codec.decode(region, 0, bytes.length)
+}
+
+/** Anyone may have appended the job, and one that cannot be decoded must not hide the others. */
+function maybeDecode(codec: ValueCodec, bytes: Uint8Array | null): unknown {
+  try {
+    return decodeValue(codec, bytes)
+  } catch {
+    return undefined
+  }
+}
+
+const TIME_NAMES = {
+  delayed: 'dueAt',
+  running: 'startedAt',
+  done: 'finishedAt',
+  failed: 'finishedAt',
+  cancelled: 'finishedAt',
+} as const
+
+/** `knownId` is used if the job's record is damaged. */
+export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `#${sent.job}`): JobInfo<In, Out> {
+  const { state, attempts, timeMs, progress, record, note } = sent
+  const [id, addedAt, packed, value] = record ?? [knownId, timeMs, null, null]
+  const { tenant, priority = 0 } = jobHeaderOf(headersOf(packed))
+  const input = (record === null ? undefined : maybeDecode(codec, value)) as In
+  const info: JobInfo<In, Out> = { id, state, input, priority, attempts, addedAt }
+  if (tenant !== undefined) info.tenant = tenant
+  if (state !== 'waiting') info[TIME_NAMES[state]] = timeMs
+  if (progress !== null) info.progress = unpack(progress)
+  if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
+  else if (note !== null) info.result = maybeDecode(codec, note) as Out
+  return info
+}

@@ -1,0 +1,91 @@
+import { systemErrorCode, unlessAborted } from '@walrus-log/core'
+import { KeepAlive } from '../../runtime/lanes/doorbell.js'
+import { queueMicrotask } from '../../runtime/timers.js'
+import type { LogClient } from '../client/log-client.js'
+import { isOutage } from '../client/outages.js'
+import type { TopicPlace } from '../client/place.js'
+import { randomId } from '../shared/machine.js'
+import { type QueueAnswer, type QueueOp, type QueueOperation, REQUEST_JOBS_MAX, type SentJob } from '../shared/queue.js'
+
+/** A service that nobody calls does not run. After so many adds it is called anyway, so that it indexes them before a worker needs them. */
+const UNASKED_MAX = 4096
+
+type Verdict = [offset: number, resolve: (isNew: boolean | undefined) => void]
+
+/** One thread's requests to a queue's service. */
+export class QueueClient {
+  readonly client: LogClient
+  readonly place: TopicPlace
+  readonly #caller: number
+  readonly #keepAlive = new KeepAlive()
+  #verdicts: Verdict[] = []
+  #unasked = 0
+  /** The calls of `finished` that are still wanted. */
+  #waits = 0
+
+  constructor(client: LogClient, place: TopicPlace) {
+    this.client = client
+    this.place = place
+    this.#caller = randomId(client.machine)
+  }
+
+  /** Adds the topic to `operation` itself. */
+  ask<Op extends QueueOp>(operation: QueueOperation<Op> & { op: Op }): Promise<QueueAnswer<Op>> {
+    const { name: topic, createdMs } = this.place.config
+    return this.client.control.queue(Object.assign(operation, { topic, createdMs }) as never) as Promise<
+      QueueAnswer<Op>
+    >
+  }
+
+  /** Never rejects, because the job is stored. The appends that are acknowledged together share a request. */
+  isNew(offset: number): Promise<boolean | undefined> {
+    if (offset < 0) return Promise.resolve(undefined)
+    return new Promise((resolve) => {
+      if (this.#verdicts.push([offset, resolve]) === 1) queueMicrotask(this.#askVerdicts)
+    })
+  }
+
+  readonly #askVerdicts = (): void => {
+    const verdicts = this.#verdicts.splice(0, REQUEST_JOBS_MAX)
+    if (this.#verdicts.length > 0) queueMicrotask(this.#askVerdicts)
+    this.#unasked = 0
+    const settle = (answers: (boolean | null)[]): void => {
+      for (const [index, [, resolve]] of verdicts.entries()) resolve(answers[index] ?? undefined)
+    }
+    this.ask({ op: 'areNew', offsets: verdicts.map(([offset]) => offset) }).then(settle, () => settle([]))
+  }
+
+  /** Call when jobs have been added without `isNew`. */
+  noteAdded(count: number): void {
+    this.#unasked += count
+    if (this.#unasked >= UNASKED_MAX && this.#verdicts.length === 0 && !this.client.isClosed) this.#askVerdicts()
+  }
+
+  /** Waits until the job has finished, also through an outage. Resolves to null if there is no such job. */
+  async finished(id: string, signal: AbortSignal | undefined): Promise<SentJob | null> {
+    this.#waits++
+    this.#keepAlive.hold()
+    try {
+      for (;;) {
+        this.client.requireAccepting()
+        const asked = this.ask({ op: 'result', id, caller: this.#caller }).catch((error) => {
+          if (isOutage(this.client, error) || systemErrorCode(error) === 'ASK_TIMEOUT') return 'again' as const
+          throw error
+        })
+        const sent = await unlessAborted(signal, asked)
+        if (sent === null || (sent !== 'again' && FINISHED.includes(sent.state))) return sent
+      }
+    } finally {
+      this.#keepAlive.release()
+      if (--this.#waits === 0) this.#keepAlive.close()
+      if (this.#waits === 0 && signal?.aborted) this.endWaits()
+    }
+  }
+
+  /** Otherwise the requests would keep the process alive, or an attached thread from closing, for some seconds. */
+  endWaits(): void {
+    if (!this.client.isClosed) this.ask({ op: 'forget', caller: this.#caller }).catch(() => {})
+  }
+}
+
+const FINISHED = ['done', 'failed', 'cancelled']

@@ -1,0 +1,266 @@
+import { type Codec, checkOptions, invalidOption, TIMER_MS_MAX } from '@walrus-log/core'
+import { DATE_MS_MAX } from '../../runtime/calendar.js'
+import * as z from '../../runtime/schema.js'
+import { checkEach, type RetryPause } from '../groups/each/each-options.js'
+import { abortSignal, type CallOptions, type TopicOptions } from '../shared/options.js'
+import { JOB_STATES, type JobState, PRIORITY_MAX, type QueueSettings, REQUEST_JOBS_MAX } from '../shared/queue.js'
+import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../shared/schedule.js'
+import { DELAY_MS_MAX, isDelay, SETTING_RULES } from './service/queue-requests.js'
+
+/** Options of `walrus.queue`. They are stored and hold for all workers. An omitted one keeps its value, and `Infinity` removes a limit. */
+export type QueueOptions = CallOptions & {
+  /** The codec of inputs and results. It cannot be changed. Default: `'json'`. */
+  codec?: Codec | undefined
+  /** As for a topic. Default: the log's. */
+  durability?: TopicOptions['durability']
+  /** The maximum number of running jobs. Default: no limit. */
+  concurrency?: number | undefined
+  /** The maximum number of running jobs of one tenant. Jobs without a tenant are exempt. Default: no limit. */
+  concurrencyPerTenant?: number | undefined
+  /** The maximum number of starts per second, retries included. They are spaced evenly. May be a fraction. Default: no limit. */
+  ratePerSecond?: number | undefined
+  /** How long a done or cancelled job and its id are kept, in milliseconds. Default: a day. */
+  keepMs?: number | undefined
+  /** How long a failed job and its id are kept, in milliseconds. Default: a week. */
+  keepFailedMs?: number | undefined
+  /** How many jobs of each finished state are kept, up to 500,000. Beyond that, the oldest expire early. Default: 100,000. */
+  keepMax?: number | undefined
+}
+
+/** Options of a job. */
+export type JobOptions = {
+  /** Up to 256 characters. While a job with this id is kept, adding another does nothing. Default: a random id. */
+  id?: string | undefined
+  /** Up to 256 characters. Tenants take turns. Default: none. */
+  tenant?: string | undefined
+  /** An integer from -100 to 100. The highest goes first. Default: 0. */
+  priority?: number | undefined
+  /** The earliest start, as a date or in milliseconds since 1970. Default: now. */
+  at?: Date | number | undefined
+  /** The earliest start, in milliseconds from now. Not with `at`. Default: 0. */
+  afterMs?: number | undefined
+  /** Up to 100 delays between attempts, in milliseconds. Default: the worker's `retryMs`. */
+  retryMs?: readonly number[] | undefined
+}
+
+/** Options of `queue.add`. */
+export type AddOptions = JobOptions &
+  CallOptions & {
+    /**
+     * Adds a job at each time of this cron expression, as `topic.schedule` does. The `id` is then required, and names the schedule, which a
+     * later `add` replaces and `queue.topic.cancelScheduled` ends. Each job's id is `id@time`. Default: no repetition.
+     */
+    cron?: string | undefined
+    /** Like `cron`, for a period in milliseconds. Default: no repetition. */
+    everyMs?: number | undefined
+    /** The time zone of `cron`. Default: UTC. */
+    timeZone?: string | undefined
+  }
+
+/** The result of `queue.add`. */
+export interface AddedJob {
+  /** The job's id. */
+  id: string
+  /** False if the id was taken, so that nothing was added. Undefined if that could not be learned, as in an outage right after the append. */
+  isNew: boolean | undefined
+}
+
+/** Options of `queue.work`. */
+export type WorkOptions = {
+  /** The maximum number of jobs that this worker runs at once, up to 10,000. Default: 1. */
+  parallel?: number | undefined
+  /**
+   * The delays between attempts in milliseconds, or a function of the attempt and its error that returns the next delay, or undefined to
+   * stop. Default: no retries.
+   */
+  retryMs?: readonly number[] | RetryPause | undefined
+  /**
+   * The time limit of an attempt, in milliseconds. When it expires, the signal aborts and the attempt fails with `HANDLER_TIMEOUT`. A handler
+   * that ignores its signal may then overlap with the next attempt. Default: no limit.
+   */
+  timeoutMs?: number | undefined
+  /** A topic that also gets each failed job, as a dead letter. Redriving the letter replaces the failed job. Default: none. */
+  deadLetters?: string | undefined
+}
+
+/** The second argument of a job's handler. */
+export interface JobContext {
+  /** The job's id. */
+  readonly id: string
+  /** The job's tenant. */
+  readonly tenant: string | undefined
+  /** The number of this attempt, starting at 1. Crashes, shutdowns and postponements do not count. */
+  readonly attempt: number
+  /** Aborts if the job is cancelled, times out or is given to another worker, and at the worker's deadline. */
+  readonly signal: AbortSignal
+  /** Shows a value in `queue.get` while the job runs. Throws `INVALID_ARGUMENT` if it has more than 1 KiB in msgpack. */
+  readonly progress: (value: unknown) => void
+  /** Return this call's result to run the job again after so many milliseconds. That costs no attempt. */
+  readonly postpone: (ms: number) => never
+}
+
+/** Runs a job. What it returns or resolves to is the result, which may have up to 1 MiB. The attempt fails if it throws or rejects. */
+export type JobHandler<In, Out> = (input: In, context: JobContext) => Out | Promise<Out>
+
+/** A job, as `queue.get` and `queue.list` show it. Times are in milliseconds since 1970. */
+export interface JobInfo<In = unknown, Out = unknown> {
+  /** Its id. */
+  id: string
+  /** Its state. */
+  state: JobState
+  /** What was added. Undefined if it is damaged or cannot be decoded. */
+  input: In
+  /** Its tenant, if it has one. */
+  tenant?: string | undefined
+  /** Its priority. */
+  priority: number
+  /** The attempts that have failed or succeeded, and the running one. */
+  attempts: number
+  /** The last progress, while it runs. */
+  progress?: unknown
+  /** The handler's result, once it is done. */
+  result?: Out | undefined
+  /** The error of the last failed attempt, with its code and causes, unless the job is done. */
+  error?: string | undefined
+  /** That error's stack, if it has one. */
+  stack?: string | undefined
+  /** When it was added. */
+  addedAt: number
+  /** When it is due, while it is delayed. */
+  dueAt?: number | undefined
+  /** When it has started, while it runs. */
+  startedAt?: number | undefined
+  /** When it has finished, once it has. */
+  finishedAt?: number | undefined
+}
+
+/** The number of a queue's jobs in each state. */
+export interface JobCounts {
+  /** Ready to start. */
+  waiting: number
+  /** Due later, or waiting for their next attempt. */
+  delayed: number
+  /** Held by workers. */
+  running: number
+  /** Succeeded, and still kept. */
+  done: number
+  /** Out of attempts, and still kept. */
+  failed: number
+  /** Cancelled, and still kept. */
+  cancelled: number
+  /** Whether the queue is paused. */
+  isPaused: boolean
+}
+
+/** Options of `queue.list`. */
+export type ListJobsOptions = CallOptions & {
+  /** The maximum number of jobs, up to 10,000. Default: 100. */
+  limit?: number | undefined
+}
+
+const RETRIES_MAX = 100
+const DELAY_WORDS = `a number of milliseconds from 0 to ${DELAY_MS_MAX}`
+
+const setting = (name: keyof QueueSettings) => z.optional(z.known<number>(...SETTING_RULES[name]))
+const name = () => z.optional(z.known<string>(isScheduleId, SCHEDULE_ID_EXPECTED))
+/** For an option that a later call checks. */
+const passed = <Value>() => z.optional(z.known<Value>(() => true, 'anything'))
+
+const queueOptions = z.later(() =>
+  z.optionsOf<QueueOptions>()({
+    codec: passed<Codec>(),
+    durability: passed<NonNullable<TopicOptions['durability']>>(),
+    concurrency: setting('concurrency'),
+    concurrencyPerTenant: setting('concurrencyPerTenant'),
+    ratePerSecond: setting('ratePerSecond'),
+    keepMs: setting('keepMs'),
+    keepFailedMs: setting('keepFailedMs'),
+    keepMax: setting('keepMax'),
+    signal: z.optional(abortSignal()),
+  }),
+)
+
+const jobFields = () => ({
+  id: name(),
+  tenant: name(),
+  priority: z.optional(z.whole(-PRIORITY_MAX, PRIORITY_MAX)),
+  at: z.optional(
+    z.union([
+      z.date(),
+      z.known<number>((ms) => typeof ms === 'number' && ms >= 0 && ms <= DATE_MS_MAX, 'milliseconds since 1970'),
+    ]),
+  ),
+  afterMs: z.optional(z.known<number>(isDelay, DELAY_WORDS)),
+  retryMs: z.optional(
+    z.known<readonly number[]>(
+      (given) => Array.isArray(given) && given.length <= RETRIES_MAX && Array.from(given).every(isDelay),
+      `an array of up to ${RETRIES_MAX} elements, each ${DELAY_WORDS}`,
+    ),
+  ),
+})
+
+const addOptions = z.later(() =>
+  z.optionsOf<AddOptions>()({
+    ...jobFields(),
+    cron: passed<string>(),
+    everyMs: passed<number>(),
+    timeZone: passed<string>(),
+    signal: z.optional(abortSignal()),
+  }),
+)
+
+const listedJob = z.later(() => z.optionsOf<JobOptions & { input: unknown }>()({ ...jobFields(), input: z.unknown() }))
+
+const workOptions = z.later(() =>
+  z.optionsOf<WorkOptions>()({
+    parallel: z.optional(z.whole(1, REQUEST_JOBS_MAX)),
+    retryMs: passed<NonNullable<WorkOptions['retryMs']>>(),
+    timeoutMs: z.optional(
+      z.known<number>(
+        (ms) => typeof ms === 'number' && ms > 0 && ms <= TIMER_MS_MAX,
+        `a number of milliseconds above 0 and up to ${TIMER_MS_MAX}`,
+      ),
+    ),
+    deadLetters: passed<string>(),
+  }),
+)
+
+const listOptions = z.later(() =>
+  z.optionsOf<ListJobsOptions>()({
+    limit: z._default(z.whole(1, REQUEST_JOBS_MAX), 100),
+    signal: z.optional(abortSignal()),
+  }),
+)
+
+function withOneStart<Options extends JobOptions>(options: Options): Options {
+  if (options.at === undefined || options.afterMs === undefined) return options
+  throw invalidOption('afterMs', 'omitted, because at is given', options.afterMs)
+}
+
+export const checkQueueOptions = (options: QueueOptions): QueueOptions => checkOptions(queueOptions(), options)
+export const checkAddOptions = (options: AddOptions): AddOptions => withOneStart(checkOptions(addOptions(), options))
+export const checkListedJob = (job: unknown): JobOptions & { input: unknown } =>
+  withOneStart(checkOptions(listedJob(), job))
+export const checkListOptions = (options: ListJobsOptions): z.Filled<typeof listOptions> =>
+  checkOptions(listOptions(), options)
+
+export function checkState(state: JobState, allowed = JOB_STATES): void {
+  if (!allowed.includes(state)) throw invalidOption('state', `one of '${allowed.join("', '")}'`, state)
+}
+
+export function checkDelay(ms: number): void {
+  if (!isDelay(ms)) throw invalidOption('ms', DELAY_WORDS, ms)
+}
+
+export interface FilledWorkOptions extends Pick<WorkOptions, 'timeoutMs' | 'deadLetters'> {
+  parallel: number
+  /** See `FilledEachOptions`. */
+  pauseMs: RetryPause
+}
+
+export function checkWork(handle: unknown, options: WorkOptions, topic: string): FilledWorkOptions {
+  if (typeof handle !== 'function') throw invalidOption('handle', 'a function', handle)
+  const { parallel = 1, timeoutMs, ...others } = checkOptions(workOptions(), options)
+  const { pauseMs, deadLetters } = checkEach(handle, others, topic)
+  return { parallel, timeoutMs, pauseMs, deadLetters }
+}

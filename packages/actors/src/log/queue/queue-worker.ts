@@ -1,0 +1,364 @@
+import { backoffMs, invalidOption, systemErrorCode, type Timer } from '@walrus-log/core'
+import { inNoContext } from '../../runtime/async-context.js'
+import { KeepAlive } from '../../runtime/lanes/doorbell.js'
+import { emitWarning } from '../../runtime/threads/thread-warnings.js'
+import { after, setImmediate } from '../../runtime/timers.js'
+import { isTracing } from '../../runtime/tracing/active-context.js'
+import { isOutage } from '../client/outages.js'
+import { DeadLetters } from '../groups/dead-letters.js'
+import { type StopOptions, stopDeadlineOf } from '../groups/each/each-options.js'
+import { type GroupClient, memberIdentity, type OpenConsumer } from '../groups/group-client.js'
+import { awaitEnd } from '../shared/giving-up.js'
+import { randomId } from '../shared/machine.js'
+import { type Grant, type Outcome, REQUEST_JOBS_MAX, type TakeReply } from '../shared/queue.js'
+import { claimTake, claimWorkerWord, exposeTake } from '../shared/worker-relay.js'
+import { codecOf } from '../values/codec.js'
+import { unpack } from '../values/msgpack.js'
+import { JobRun, type RunHost } from './job-run.js'
+import type { QueueClient } from './queue-client.js'
+import type { FilledWorkOptions, JobHandler } from './queue-options.js'
+import { noteBytes } from './service/queue-format.js'
+import { SuspectTurn } from './suspect-turn.js'
+
+/** A report ends with the outcome that reaches this size. */
+const REPORT_BYTES = 4 * 1024 * 1024
+const RETRY_MS_MIN = 20
+const RETRY_MS_MAX = 1000
+/** While a worker closes, a report is given up after so many failures. Its jobs then run again. */
+const CLOSING_FAILURES_MAX = 3
+/** A request that fails for any other reason is repeated. */
+const FATAL =
+  /^(UNKNOWN_TOPIC|TOPIC_MISMATCH|FORBIDDEN|UNAUTHENTICATED|UNKNOWN_MESSAGE|INVALID_ARGUMENT|FORMAT_VERSION|STORE_FENCED)$/
+
+/**
+ * Runs a queue's jobs in one thread. Create it with `queue.work`.
+ *
+ * @example
+ * ```js
+ * process.once('SIGTERM', () => worker.close({ deadlineMs: 25_000 }).finally(() => walrus.close()))
+ * ```
+ */
+export class QueueWorker {
+  /**
+   * Resolves when the worker or its log has closed. Rejects if the worker cannot go on, as when the queue was deleted or its token has lost its
+   * rights. Unless that is handled, it ends the process like any unhandled rejection.
+   */
+  readonly closed: Promise<void>
+  readonly #service: QueueClient
+  readonly #host: RunHost
+  readonly #id: number
+  readonly #turn: SuspectTurn
+  /** The jobs whose outcomes are not acknowledged yet. */
+  readonly #runs = new Map<number, JobRun>()
+  /** The runs whose handlers have yet to return. One that has lost its job still takes a slot. */
+  readonly #calls = new Map<JobRun, Promise<void>>()
+  readonly #outcomes: [JobRun, Outcome][] = []
+  readonly #progressed = new Set<JobRun>()
+  /** The run that has the thread's turn for a suspect. */
+  #suspect: JobRun | undefined
+  #letters: Promise<DeadLetters> | undefined
+  #parallel: number
+  #sequence = 0
+  #hasSuspects = false
+  #isReporting = false
+  /** A draining worker takes no further job. */
+  #phase: 'working' | 'draining' | 'ended' = 'working'
+  #failure: unknown
+  #onEnded: () => void = () => {}
+  #warned = ''
+
+  /** @internal */
+  constructor(
+    service: QueueClient,
+    groups: GroupClient,
+    handle: JobHandler<unknown, unknown>,
+    options: FilledWorkOptions,
+  ) {
+    const { client, place } = service
+    this.#service = service
+    this.#parallel = options.parallel
+    this.#id = randomId(client.machine)
+    this.#turn = new SuspectTurn(client, () => this.#wake())
+    this.#host = {
+      client,
+      topic: place.config.name,
+      codec: codecOf(place.config),
+      options,
+      handle,
+      isCausedByShutdown: (error) => this.#isCausedByShutdown(error),
+      deadLetters: () => this.#openLetters(),
+      onProgress: (run) => this.#noteProgress(run),
+      onOutcome: (run, kind, delayMs, note) => {
+        if (this.#runs.get(run.job) !== run) return
+        this.#outcomes.push([run, [run.job, run.sequence, kind, delayMs, note]])
+        this.#reportSoon()
+      },
+    }
+    // Detect the tracing SDK now, because a job without a trace does not check for it.
+    isTracing()
+    this.closed = inNoContext(() => this.#run(groups))
+  }
+
+  /** The maximum number of jobs that this worker runs at once. It may be changed, and with 0 the worker takes none. */
+  get parallel(): number {
+    return this.#parallel
+  }
+
+  set parallel(parallel: number) {
+    if (!Number.isInteger(parallel) || parallel < 0 || parallel > REQUEST_JOBS_MAX)
+      throw invalidOption('parallel', `an integer from 0 to ${REQUEST_JOBS_MAX}`, parallel)
+    this.#parallel = parallel
+    this.#wake()
+  }
+
+  /**
+   * Stops taking jobs, and resolves when the running ones have finished. At `deadlineMs`, which defaults to 0, they are aborted and go to other
+   * workers; that costs them no attempt. Rejects like `closed`.
+   */
+  async close(options?: StopOptions): Promise<void> {
+    const deadlineMs = stopDeadlineOf(options) ?? 0
+    const timer = deadlineMs === 0 ? undefined : after(deadlineMs, () => this.#releaseAll())
+    this.#drain()
+    if (deadlineMs === 0) this.#releaseAll()
+    await awaitEnd(
+      this.closed.finally(() => timer?.cancel()),
+      options,
+    )
+  }
+
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #drain(): void {
+    if (this.#phase !== 'working') return
+    this.#phase = 'draining'
+    if (this.#runs.size === 0) this.#end()
+    else this.#wake()
+  }
+
+  #releaseAll(): void {
+    for (const run of [...this.#runs.values()]) {
+      if (run.hasOutcome) continue
+      run.end('release')
+      run.abort('its worker has closed')
+    }
+  }
+
+  #end(failure?: unknown): void {
+    if (this.#phase === 'ended') return
+    this.#phase = 'ended'
+    this.#failure = failure
+    this.#onEnded()
+  }
+
+  async #run(groups: GroupClient): Promise<void> {
+    const { client, place } = this.#service
+    const { name: topic, createdMs } = place.config
+    const keepAlive = new KeepAlive()
+    const stop = (): Promise<void> => this.close().catch(() => {})
+    const consumer: OpenConsumer = {
+      notice() {},
+      end: stop,
+      abortHandler: () => {
+        void stop()
+        return this.#calls.size === 0 ? undefined : Promise.all(this.#calls.values()).then(() => {})
+      },
+    }
+    const ended = new Promise<void>((resolve) => {
+      this.#onEnded = resolve
+    })
+    keepAlive.hold()
+    groups.consumers.add(consumer)
+    const [worker, wordAt] = [this.#id, claimWorkerWord(client.memory.words)]
+    // This is answered early only if the log closes in another thread.
+    client.control
+      .queue({ op: 'attend', topic, createdMs, worker, client: client.client, wordAt, ...memberIdentity() })
+      .then(
+        () => this.#end(),
+        (error) => this.#end(client.isShuttingDown ? undefined : error),
+      )
+    this.#takeJobs(wordAt).catch((error) => this.#end(error))
+    await ended
+    for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
+    this.#runs.clear()
+    if (this.#suspect === undefined) this.#turn.release()
+    // After a failure, the jobs return once the service misses the heartbeats.
+    if (!client.isClosed) await this.#service.ask({ op: 'leave', worker, isCrash: false }).catch(() => {})
+    await this.#letters?.then((letters) => letters.close()).catch(() => {})
+    groups.consumers.delete(consumer)
+    keepAlive.close()
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  async #takeJobs(wordAt: number): Promise<void> {
+    const { words } = this.#service.client.memory
+    // A take that follows a withdrawn one cannot be withdrawn, so a thread that is always slow still gets jobs.
+    let isExposed = wordAt >= 0
+    for (let failures = 0; this.#phase !== 'ended'; ) {
+      const sequence = ++this.#sequence
+      const running: number[] = []
+      const ending: number[] = []
+      for (const [job, run] of this.#runs) (run.isAborted || run.hasOutcome ? ending : running).push(job)
+      const takesSuspect = this.#suspect === undefined && this.#turn.isHeld
+      const [worker, parallel, knowsSuspects] = [this.#id, this.#slots(), this.#hasSuspects]
+      if (isExposed) exposeTake(words, wordAt, sequence)
+      let reply: TakeReply | null
+      try {
+        reply = await this.#service.ask({
+          op: 'take',
+          worker,
+          sequence,
+          parallel,
+          running,
+          ending,
+          knowsSuspects,
+          takesSuspect,
+        })
+        failures = 0
+      } catch (error) {
+        await this.#pauseAfter(error, failures++)
+        continue
+      }
+      // The word is no longer this worker's.
+      if ((this.#phase as string) === 'ended' || this.#service.client.isClosed) return this.#end()
+      const isWithdrawn: boolean = isExposed && !claimTake(words, wordAt, sequence)
+      isExposed = wordAt >= 0 && !isWithdrawn
+      if (reply !== null) this.#receive(isWithdrawn ? { ...reply, grants: null } : reply, sequence)
+      if (this.#suspect !== undefined) continue
+      // Pass the turn on, because this queue may be unable to start its suspects for long.
+      if (takesSuspect || !this.#hasSuspects || this.#phase !== 'working') this.#turn.release()
+      if (this.#hasSuspects && this.#phase === 'working') this.#turn.request()
+    }
+  }
+
+  #slots(): number {
+    if (this.#phase !== 'working') return 0
+    let slots = this.#parallel
+    for (const run of this.#calls.keys()) if (this.#runs.get(run.job) !== run) slots--
+    return Math.max(slots, 0)
+  }
+
+  /** Throws if the request must not be repeated. */
+  async #pauseAfter(error: unknown, failures: number): Promise<void> {
+    const { client } = this.#service
+    const code = systemErrorCode(error)
+    if (client.isClosed) return this.#end()
+    if (FATAL.test(code)) throw error
+    const words = `a worker of queue ${this.#host.topic} keeps trying, because its calls fail: ${(error as Error).message}`
+    if (failures > 2 && words !== this.#warned && !isOutage(client, error) && !client.isShuttingDown) {
+      this.#warned = words
+      emitWarning({ words, code: 'WALRUS_QUEUE_FAILED' })
+    }
+    await new Promise<void>((resolve): Timer => after(backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX), resolve))
+  }
+
+  #wake(): void {
+    // If this is lost, so is the take.
+    if (this.#phase !== 'ended' && !this.#service.client.isClosed)
+      this.#service.ask({ op: 'wake', worker: this.#id, sequence: this.#sequence }).catch(() => {})
+  }
+
+  #receive({ grants, lost, cancelled, hasSuspects, isFirst }: TakeReply, sequence: number): void {
+    this.#hasSuspects = hasSuspects
+    for (const job of cancelled) this.#runs.get(job)?.abort('it was cancelled')
+    for (const job of lost) this.#lose(job)
+    if (isFirst) for (const run of this.#runs.values()) if (run.progress !== undefined) this.#noteProgress(run)
+    for (const grant of grants === null ? [] : (unpack(grants) as Grant[])) {
+      // A handler may have closed the worker. The service takes back the jobs that the next take does not list.
+      if (this.#phase !== 'working' || this.#service.client.isShuttingDown) return this.#drain()
+      const run = new JobRun(this.#host, grant, sequence)
+      this.#lose(run.job)
+      this.#runs.set(run.job, run)
+      if (run.isSuspect) this.#suspect = run
+      const returned = run.call().then(() => this.#onReturned(run))
+      this.#calls.set(run, returned)
+    }
+  }
+
+  #lose(job: number): void {
+    const run = this.#runs.get(job)
+    if (run === undefined || run.hasOutcome) return
+    this.#runs.delete(job)
+    run.abort('its worker was silent for too long, or the log has lost its start')
+    this.#maybeEndDraining()
+  }
+
+  #onReturned(run: JobRun): void {
+    this.#calls.delete(run)
+    if (this.#runs.get(run.job) === run) return
+    this.#maybeEndTurn(run)
+    this.#wake()
+  }
+
+  /** A suspect keeps the turn until its outcome is stored, because a crash before that would count against it. */
+  #maybeEndTurn(run: JobRun): void {
+    if (run !== this.#suspect || this.#calls.has(run)) return
+    this.#suspect = undefined
+    this.#turn.release()
+    if (this.#hasSuspects) this.#wake()
+  }
+
+  #maybeEndDraining(): void {
+    if (this.#phase === 'draining' && this.#runs.size === 0) this.#end()
+  }
+
+  #noteProgress(run: JobRun): void {
+    this.#progressed.add(run)
+    this.#reportSoon()
+  }
+
+  #reportSoon(): void {
+    if (this.#isReporting) return
+    this.#isReporting = true
+    inNoContext(() => setImmediate(() => void this.#report().catch((error) => this.#end(error))))
+  }
+
+  async #report(): Promise<void> {
+    let [count, bytes] = [0, 0]
+    while (count < this.#outcomes.length && bytes < REPORT_BYTES) bytes += noteBytes(this.#outcomes[count++][1][4])
+    const sent = this.#outcomes.splice(0, count)
+    const outcomes = sent.map(([, outcome]) => outcome)
+    const progress = [...this.#progressed].map((run): [number, Uint8Array] => [run.job, run.progress!])
+    this.#progressed.clear()
+    for (let failures = 0; this.#phase !== 'ended'; failures++) {
+      try {
+        await this.#service.ask({ op: 'report', worker: this.#id, outcomes, progress })
+        break
+      } catch (error) {
+        const isHopeless = failures >= CLOSING_FAILURES_MAX || isOutage(this.#service.client, error)
+        if (this.#phase === 'draining' && this.#calls.size === 0 && isHopeless) throw error
+        await this.#pauseAfter(error, failures)
+      }
+    }
+    for (const [run] of sent) {
+      if (this.#runs.get(run.job) === run) this.#runs.delete(run.job)
+      this.#maybeEndTurn(run)
+    }
+    this.#maybeEndDraining()
+    this.#isReporting = false
+    if (this.#phase !== 'ended' && this.#outcomes.length + this.#progressed.size > 0) this.#reportSoon()
+  }
+
+  /** Once the log is closing, any error may be. While only this worker closes, its handler may use what the application has closed. */
+  #isCausedByShutdown(error: unknown): boolean {
+    if (this.#service.client.isShuttingDown) return true
+    try {
+      const causes = [error, (error as Error | undefined)?.cause]
+      return this.#phase !== 'working' && causes.some((cause) => systemErrorCode(cause) === 'CLOSED')
+    } catch {
+      // A handler can throw an object whose getters throw.
+      return false
+    }
+  }
+
+  #openLetters(): Promise<DeadLetters> {
+    const { client, place } = this.#service
+    this.#letters ??= DeadLetters.open(client, this.#host.options.deadLetters!, place.config.codec).catch((error) => {
+      this.#letters = undefined
+      throw error
+    })
+    return this.#letters
+  }
+}

@@ -1,0 +1,303 @@
+import { hash } from 'node:crypto'
+import { assert } from '@walrus-log/core'
+import { SlotIndex } from './slot-index.js'
+
+/** The indexes of `JOB_STATES`. */
+export const WAITING = 0
+export const DELAYED = 1
+export const RUNNING = 2
+export const DONE = 3
+export const FAILED = 4
+export const CANCELLED = 5
+/** The state of a slot without a job. */
+export const FREE = 6
+
+// A row's fields. First the doubles, by their index among those.
+export const NUMBER = 0
+/** The offset of the job's record, or of the entry with its last copy. */
+export const RECORD_AT = 1
+/** The offset of the entry with its note, or -1. */
+export const NOTE_AT = 2
+/** See `SentJob.timeMs`. */
+export const TIME_MS = 3
+// Then the 32-bit integers, by their index among those. The first three are an `IdHash`.
+export const ID_HASH = 8
+export const RECORD_BYTES = 11
+export const NOTE_BYTES = 12
+/** An index into `tenants`, or 0 for none. */
+export const TENANT = 13
+/** The attempts that have failed. */
+export const TRIES = 14
+/** The state, the crashes in a row, and the priority, in one byte each. */
+const FLAGS = 15
+/** The neighbours in a `JobList`, or -1. They are not stored. */
+const PREVIOUS = 16
+const NEXT = 17
+
+const STORED_INTS = 16
+const ROW_INTS = 18
+const ROW_DOUBLES = ROW_INTS / 2
+export const STORED_ROW_BYTES = 4 * STORED_INTS
+/** The table grows by pages, so that a large one is never copied. The first page grows by doubling, so that a small one stays small. */
+const PAGE_SHIFT = 12
+export const PAGE_ROWS = 1 << PAGE_SHIFT
+const ROWS_MIN = 8
+
+/** The first 96 bits of the SHA-256 of an id. Among two million ids, two collide with a probability of 10^-16. */
+export type IdHash = [number, number, number]
+
+export function hashOfId(id: string): IdHash {
+  const digest = hash('sha256', id, 'binary')
+  const int = (at: number): number =>
+    digest.charCodeAt(at) |
+    (digest.charCodeAt(at + 1) << 8) |
+    (digest.charCodeAt(at + 2) << 16) |
+    (digest.charCodeAt(at + 3) << 24)
+  return [int(0), int(4), int(8)]
+}
+
+/** A job as its record describes it. */
+export interface NewJob {
+  number: number
+  idHash: IdHash
+  tenant: string | undefined
+  priority: number
+  timestampMs: number
+  dueMs: number | undefined
+  bytes: number
+  isRedriven: boolean
+}
+
+/** Who runs a job. `sequence` is that of the take that was granted it. */
+export type Lease = [worker: number, process: number, sequence: number, isCancelled: boolean]
+
+/** The rows of some jobs, and the names of their tenants. */
+export type TablePart = [rows: Uint8Array, tenants: [index: number, name: string][]]
+
+/** Spreads consecutive numbers evenly. */
+function hashOfNumber(number: number): number {
+  const mixed = Math.imul(number, 0x9e37_79b1)
+  return mixed ^ (mixed >>> 15)
+}
+
+/** A doubly linked list of slots. A slot is in at most one. */
+export class JobList {
+  first = -1
+  last = -1
+
+  append(table: JobTable, slot: number): void {
+    this.#link(table, this.last, slot)
+    this.#link(table, slot, -1)
+  }
+
+  prepend(table: JobTable, slot: number): void {
+    this.#link(table, slot, this.first)
+    this.#link(table, -1, slot)
+  }
+
+  remove(table: JobTable, slot: number): void {
+    this.#link(table, table.int(slot, PREVIOUS), table.int(slot, NEXT))
+  }
+
+  /** Returns -1 after the last. */
+  after(table: JobTable, slot: number): number {
+    return table.int(slot, NEXT)
+  }
+
+  #link(table: JobTable, previous: number, next: number): void {
+    if (previous < 0) this.first = next
+    else table.setInt(previous, NEXT, next)
+    if (next < 0) this.last = previous
+    else table.setInt(next, PREVIOUS, previous)
+  }
+}
+
+/**
+ * What memory holds of a queue's jobs: a row of 72 bytes for each, in a *slot*. Inputs, ids, results and errors stay in the log. Pure.
+ *
+ * Invariants: a slot is in `#byNumber` unless it is `FREE`; a job keeps its slot; `leases` has exactly the `RUNNING` jobs.
+ */
+export class JobTable {
+  /** By job number. */
+  readonly leases = new Map<number, Lease>()
+  size = 0
+  /** No slot from here on has been used. */
+  slotsEnd = 0
+  /** The sum of the jobs' records and notes. */
+  liveBytes = 0
+  readonly #ints: Int32Array[] = [new Int32Array(ROWS_MIN * ROW_INTS)]
+  readonly #doubles: Float64Array[] = [new Float64Array(this.#ints[0].buffer)]
+  readonly #byNumber = new SlotIndex((slot) => hashOfNumber(this.double(slot, NUMBER)))
+  /** Reused in the order in which they were freed, so that the slots stay roughly in the order of their jobs. */
+  readonly #free = new JobList()
+  readonly #tenants = new Map<number, { name: string; jobs: number }>()
+  readonly #tenantIndexes = new Map<string, number>()
+  #lastTenant = 0
+
+  int(slot: number, field: number): number {
+    return this.#ints[slot >>> PAGE_SHIFT][(slot & (PAGE_ROWS - 1)) * ROW_INTS + field]
+  }
+
+  setInt(slot: number, field: number, value: number): void {
+    this.#ints[slot >>> PAGE_SHIFT][(slot & (PAGE_ROWS - 1)) * ROW_INTS + field] = value
+  }
+
+  double(slot: number, field: number): number {
+    return this.#doubles[slot >>> PAGE_SHIFT][(slot & (PAGE_ROWS - 1)) * ROW_DOUBLES + field]
+  }
+
+  setDouble(slot: number, field: number, value: number): void {
+    this.#doubles[slot >>> PAGE_SHIFT][(slot & (PAGE_ROWS - 1)) * ROW_DOUBLES + field] = value
+  }
+
+  stateOf(slot: number): number {
+    return this.int(slot, FLAGS) & 0xff
+  }
+
+  crashesOf(slot: number): number {
+    return (this.int(slot, FLAGS) >> 8) & 0xff
+  }
+
+  priorityOf(slot: number): number {
+    return this.int(slot, FLAGS) >> 16
+  }
+
+  setState(slot: number, state: number, crashes: number, timeMs: number): void {
+    this.setInt(slot, FLAGS, (this.priorityOf(slot) << 16) | (Math.min(crashes, 0xff) << 8) | state)
+    this.setDouble(slot, TIME_MS, timeMs)
+  }
+
+  setNoteBytes(slot: number, bytes: number): void {
+    this.liveBytes += bytes - this.int(slot, NOTE_BYTES)
+    this.setInt(slot, NOTE_BYTES, bytes)
+  }
+
+  /** Returns -1 if there is no such job. */
+  slotOf(number: number): number {
+    return this.#byNumber.find(hashOfNumber(number), number, this.#hasNumber)
+  }
+
+  readonly #hasNumber = (slot: number, number: number): boolean => this.double(slot, NUMBER) === number
+
+  readonly hasId = (slot: number, idHash: IdHash): boolean =>
+    this.int(slot, ID_HASH) === idHash[0] &&
+    this.int(slot, ID_HASH + 1) === idHash[1] &&
+    this.int(slot, ID_HASH + 2) === idHash[2]
+
+  reserve(count: number): void {
+    this.#byNumber.reserve(count)
+  }
+
+  /** The job's number must be free. Returns its slot. */
+  add({ number, idHash, tenant, priority, timestampMs, dueMs, bytes }: NewJob): number {
+    const slot = this.#takeSlot()
+    this.setDouble(slot, NUMBER, number)
+    this.setDouble(slot, RECORD_AT, number)
+    this.setDouble(slot, NOTE_AT, -1)
+    this.setDouble(slot, TIME_MS, dueMs ?? timestampMs)
+    for (let word = 0; word < idHash.length; word++) this.setInt(slot, ID_HASH + word, idHash[word])
+    this.setInt(slot, RECORD_BYTES, bytes)
+    this.setInt(slot, NOTE_BYTES, 0)
+    this.setInt(slot, TRIES, 0)
+    this.setInt(slot, FLAGS, (priority << 16) | (dueMs === undefined ? WAITING : DELAYED))
+    this.#enter(slot, tenant)
+    return slot
+  }
+
+  #takeSlot(): number {
+    const { first } = this.#free
+    if (first >= 0) {
+      this.#free.remove(this, first)
+      return first
+    }
+    const slot = this.slotsEnd++
+    const page = slot >>> PAGE_SHIFT
+    const old = this.#ints[page]
+    if (old !== undefined && (slot & (PAGE_ROWS - 1)) * ROW_INTS < old.length) return slot
+    this.#ints[page] = new Int32Array(old === undefined ? PAGE_ROWS * ROW_INTS : 2 * old.length)
+    this.#doubles[page] = new Float64Array(this.#ints[page].buffer)
+    if (old !== undefined) this.#ints[page].set(old)
+    return slot
+  }
+
+  #enter(slot: number, tenant: string | undefined): void {
+    this.setInt(slot, TENANT, tenant === undefined ? 0 : this.#holdTenant(tenant))
+    this.#byNumber.add(slot)
+    this.size++
+    this.liveBytes += this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
+  }
+
+  #holdTenant(name: string): number {
+    let index = this.#tenantIndexes.get(name)
+    if (index === undefined) {
+      do this.#lastTenant = (this.#lastTenant % 2 ** 30) + 1
+      while (this.#tenants.has(this.#lastTenant))
+      index = this.#lastTenant
+      this.#tenantIndexes.set(name, index)
+      this.#tenants.set(index, { name, jobs: 0 })
+    }
+    this.#tenants.get(index)!.jobs++
+    return index
+  }
+
+  /** The job must be in no list. */
+  remove(slot: number): void {
+    const state = this.stateOf(slot)
+    assert(state !== FREE, 'a job is removed once')
+    if (state === RUNNING) this.leases.delete(this.double(slot, NUMBER))
+    const index = this.int(slot, TENANT)
+    const tenant = this.#tenants.get(index)
+    if (tenant !== undefined && --tenant.jobs === 0) {
+      this.#tenants.delete(index)
+      this.#tenantIndexes.delete(tenant.name)
+    }
+    this.#byNumber.delete(slot)
+    this.size--
+    this.liveBytes -= this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
+    this.setInt(slot, FLAGS, FREE)
+    this.#free.append(this, slot)
+  }
+
+  /** The jobs in the page that begins at the slot `from`, without their leases. */
+  dump(from: number): TablePart {
+    const end = Math.min(from + PAGE_ROWS, this.slotsEnd)
+    const page = this.#ints[from >>> PAGE_SHIFT]
+    const rows = new Int32Array(Math.max(end - from, 0) * STORED_INTS)
+    const tenants = new Map<number, string>()
+    let length = 0
+    for (let at = 0; at < (end - from) * ROW_INTS; at += ROW_INTS) {
+      if ((page[at + FLAGS] & 0xff) === FREE) continue
+      for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
+      const index = page[at + TENANT]
+      if (index !== 0) tenants.set(index, this.#tenants.get(index)!.name)
+    }
+    return [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
+  }
+
+  /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
+  load([bytes, tenants]: TablePart): void {
+    const { buffer } = new Uint8Array(bytes)
+    const [rows, doubles, names] = [new Int32Array(buffer), new Float64Array(buffer), new Map(tenants)]
+    for (let at = 0; at < rows.length; at += STORED_INTS) {
+      if (this.slotOf(doubles[at / 2 + NUMBER]) >= 0) continue
+      const slot = this.#takeSlot()
+      const page = this.#ints[slot >>> PAGE_SHIFT]
+      const to = (slot & (PAGE_ROWS - 1)) * ROW_INTS
+      for (let field = 0; field < STORED_INTS; field++) page[to + field] = rows[at + field]
+      this.#enter(slot, names.get(rows[at + TENANT]))
+    }
+  }
+
+  /** Whether most of the table's memory is unused. */
+  get isSparse(): boolean {
+    return this.slotsEnd > PAGE_ROWS && this.size < this.slotsEnd / 4
+  }
+
+  /** A table with the same jobs and no free slots. */
+  compacted(): JobTable {
+    const table = new JobTable()
+    for (let from = 0; from < this.slotsEnd; from += PAGE_ROWS) table.load(this.dump(from))
+    for (const [number, lease] of this.leases) table.leases.set(number, lease)
+    return table
+  }
+}

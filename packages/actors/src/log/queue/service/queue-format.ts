@@ -1,0 +1,128 @@
+// The records of a queue's partition. See docs/internals/format.md. Pure.
+
+import { isUtf8 } from 'node:buffer'
+import { encodeBatch, QUEUE_PRODUCER_ID, stampBatch, WalrusError } from '@walrus-log/core'
+import { REDRIVEN_HEADER } from '../../read/batch.js'
+import { CONTROL_HEADER } from '../../read/control-records.js'
+import {
+  type JobHeader,
+  type JobNote,
+  type JobRecord,
+  PRIORITY_MAX,
+  QUEUE_HEADER,
+  type QueueSettings,
+} from '../../shared/queue.js'
+import { DUE_HEADER, isScheduleId, JOB_HEADER, MANUAL_HEADER } from '../../shared/schedule.js'
+import { pack, unpack } from '../../values/msgpack.js'
+import { hashOfId, type Lease, type NewJob, type TablePart } from './job-table.js'
+
+const VERSION = 1
+/** What a record takes beside its key, headers and value. */
+const RECORD_OVERHEAD_BYTES = 24
+
+/** A job's new state. A row without a `note` keeps the earlier one. A `copy` replaces the job's record, so that the log can be trimmed. */
+export type Row = [
+  job: number,
+  state: number,
+  tries: number,
+  crashes: number,
+  timeMs: number,
+  lease: Lease | null,
+  note?: JobNote,
+  copy?: JobRecord,
+]
+
+/** Starts the first job at or after the entry's `seen` under this lease, unless the job is delayed or a later entry follows. */
+export type Offer = [worker: number, process: number, sequence: number]
+
+/** The queue as of an entry. Only the last entry's counts. */
+export interface EntryHead {
+  /** The records below this offset are jobs, unless an entry calls them duplicates. */
+  seen: number
+  /** No job needs a record below this offset. */
+  cleanedTo: number
+  /** The size of the records from `cleanedTo` to `seen`. */
+  logBytes: number
+  /** A replay from this offset on finds every job, because a whole checkpoint follows. */
+  replayFrom: number
+  jobs: number
+  startedMs: number
+  settings: Partial<QueueSettings>
+  offer: Offer | null
+}
+
+/** One turn of the service. Its fields are applied in this order. */
+export interface Entry extends EntryHead {
+  part: TablePart | null
+  rows: Row[]
+  removed: number[]
+  duplicates: number[]
+}
+
+const CONTROL_HEADERS = Uint8Array.from(pack({ [CONTROL_HEADER]: true }, 'headers'))
+
+/** Returns a closed batch. The entry is the key of a control record, so that readers skip it without decoding it. */
+export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
+  const { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer } = entry
+  const head = [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer]
+  const key = pack([VERSION, head, entry.part, entry.rows, entry.removed, entry.duplicates], 'entry')
+  const origin = { producerId: QUEUE_PRODUCER_ID, producerEpoch: 0, sequenceFirst: 0, timestampMs }
+  const { region, length } = encodeBatch([{ key, headers: CONTROL_HEADERS, value: null }], origin)
+  stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+  return region.view(0, length)
+}
+
+/** The result shares no memory with `key`. */
+export function decodeEntry(key: Uint8Array, offset: number): Entry {
+  // biome-ignore lint/suspicious/noExplicitAny: the inverse of `encodeEntry`
+  const [version, head, part, rows, removed, duplicates] = unpack(key) as any[]
+  if (version !== VERSION)
+    throw new WalrusError('FORMAT_VERSION', `the queue's entry at offset ${offset} needs a newer release; upgrade`)
+  const [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer] = head
+  return { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates }
+}
+
+export const noteBytes = (note: JobNote): number =>
+  Array.isArray(note) ? note[0].length + (note[1]?.length ?? 0) : (note?.length ?? 0)
+
+const NO_HEADERS: Record<string, unknown> = {}
+
+/** Anyone may have written a job, so headers that cannot be decoded count as absent. */
+export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
+  try {
+    const headers = packed === null ? null : unpack(packed)
+    return typeof headers === 'object' && headers !== null ? (headers as Record<string, unknown>) : NO_HEADERS
+  } catch {
+    return NO_HEADERS
+  }
+}
+
+/** Returns only the valid fields. */
+export function jobHeaderOf(headers: Record<string, unknown>): JobHeader {
+  const { tenant, priority, dueAt, retryMs } = (headers[QUEUE_HEADER] ?? NO_HEADERS) as JobHeader
+  return {
+    tenant: isScheduleId(tenant) ? tenant : undefined,
+    priority: Number.isInteger(priority) && Math.abs(priority!) <= PRIORITY_MAX ? priority : undefined,
+    dueAt: Number.isSafeInteger(dueAt) ? dueAt : undefined,
+    retryMs: Array.isArray(retryMs) ? retryMs : undefined,
+  }
+}
+
+/** A key is the id, unless the record is an occurrence of a recurring one. A dead letter's key is always the id. */
+export function idOf(offset: number, key: Buffer | null, headers: Record<string, unknown>): string {
+  const hasKey = key !== null && key.length > 0
+  const [name, dueMs] = [headers[JOB_HEADER], headers[DUE_HEADER]]
+  const isOccurrence = typeof name === 'string' && typeof dueMs === 'number'
+  if (isOccurrence && !(hasKey && (MANUAL_HEADER in headers || REDRIVEN_HEADER in headers))) return `${name}@${dueMs}`
+  if (!hasKey) return `#${offset}`
+  const text = key.toString()
+  return text.includes('\ufffd') && !isUtf8(key) ? `0x${key.toString('hex')}` : text
+}
+
+export function newJobOf(number: number, record: JobRecord, headers: Record<string, unknown>): NewJob {
+  const [id, timestampMs, packed, value] = record
+  const { tenant, priority = 0, dueAt } = jobHeaderOf(headers)
+  const bytes = RECORD_OVERHEAD_BYTES + id.length + (packed?.length ?? 0) + (value?.length ?? 0)
+  const isRedriven = REDRIVEN_HEADER in headers
+  return { number, idHash: hashOfId(id), tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven }
+}

@@ -1,0 +1,157 @@
+import { INDEXED_JOBS_MAX } from '../../shared/queue.js'
+import { JobTable, NOTE_AT, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES, WAITING } from './job-table.js'
+import { type Entry, type EntryHead, headersOf, newJobOf, noteBytes, type Row } from './queue-format.js'
+import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned } from './queue-records.js'
+
+/** How many duplicates are remembered for the callers that ask about their `add`. */
+const DUPLICATES_MAX = 65_536
+
+/** The recent records that did not become jobs. */
+export class Duplicates {
+  /** Older ones have been forgotten. */
+  knownFrom: number
+  #offsets = new Set<number>()
+
+  constructor(knownFrom: number) {
+    this.knownFrom = knownFrom
+  }
+
+  has(offset: number): boolean {
+    return this.#offsets.has(offset)
+  }
+
+  /** The offsets must rise. */
+  add(offset: number): void {
+    if (this.#offsets.add(offset).size < DUPLICATES_MAX) return
+    const kept = [...this.#offsets].slice(DUPLICATES_MAX / 2)
+    this.#offsets = new Set(kept)
+    this.knownFrom = Math.max(this.knownFrom, kept[0])
+  }
+}
+
+/**
+ * Rebuilds a queue's table from its log. It makes no decision: records become jobs, and entries say what happened to them. A checkpoint is spread
+ * over many entries, each with a part of the table. A row for an unknown job is ignored, because a later part or copy has that job.
+ */
+export class QueueReplay {
+  readonly table = new JobTable()
+  readonly records: QueueRecords
+  readonly duplicates: Duplicates
+  /** Of the last entry. */
+  head: EntryHead
+  /** The offset of the last entry, or -1. */
+  entryAt = -1
+  /** The offset up to which the log has been applied. */
+  next: number
+  /** The records and rows that were applied. */
+  items = 0
+  /** The ranges of offsets that could not be read. */
+  readonly damage: [from: number, to: number][] = []
+  readonly #addsUndecided: boolean
+
+  private constructor(records: QueueRecords, head: EntryHead, from: number, addsUndecided: boolean) {
+    this.records = records
+    this.duplicates = new Duplicates(from)
+    this.head = head
+    this.next = from
+    this.#addsUndecided = addsUndecided
+    this.table.reserve(head.jobs)
+  }
+
+  /** With `addsUndecided`, the records that no entry covers become jobs too, although they may be duplicates. */
+  static async run(log: ReadableLog, addsUndecided: boolean): Promise<QueueReplay> {
+    const records = new QueueRecords(log)
+    const [end, { first }] = [await log.end(), log]
+    const head = (await findHead(records, first, end)) ?? emptyHead(first)
+    const replayFrom = async (from: number): Promise<QueueReplay> => {
+      const replay = new QueueReplay(records, head, from, addsUndecided)
+      await replay.follow(end)
+      replay.#requeueUnleased()
+      return replay
+    }
+    const start = Math.max(head.cleanedTo, first)
+    const replay = await replayFrom(Math.max(head.replayFrom, start))
+    // The damage may have hit the checkpoint. Each job has its record or a copy after `start`, so the whole log can do without it.
+    return replay.damage.length > 0 && head.replayFrom > start ? replayFrom(start) : replay
+  }
+
+  /** Applies the log up to `end`. If this rejects, start a new replay. */
+  async follow(end: number): Promise<void> {
+    const visitor = { visit: this.#visit, onDamage: (from: number, to: number) => void this.damage.push([from, to]) }
+    while (this.next < end) this.next = await this.records.scan(this.next, end, SCAN_BYTES, visitor)
+  }
+
+  readonly #visit = (record: Scanned): void => {
+    const { offset } = record
+    this.items++
+    if (record.isEntry) this.#apply(record.entry(), offset)
+    else if (offset < this.head.seen || (this.#addsUndecided && !this.isFull)) this.table.add(record.newJob())
+  }
+
+  get isFull(): boolean {
+    return this.table.size >= INDEXED_JOBS_MAX
+  }
+
+  #apply(entry: Entry, offset: number): void {
+    const { part, rows, removed, duplicates, ...head } = entry
+    const { table } = this
+    if (head.seen >= this.head.seen) this.head = head
+    this.entryAt = offset
+    this.items += rows.length + removed.length + duplicates.length
+    if (part !== null) table.load(part)
+    for (const row of rows) this.#applyRow(row, offset)
+    for (const number of duplicates) this.duplicates.add(number)
+    for (const number of removed.concat(duplicates)) {
+      const slot = table.slotOf(number)
+      if (slot >= 0) table.remove(slot)
+    }
+  }
+
+  #applyRow([number, state, tries, crashes, timeMs, lease, note, copy]: Row, offset: number): void {
+    const { table } = this
+    let slot = table.slotOf(number)
+    if (slot < 0 && copy !== undefined) slot = table.add(newJobOf(number, copy, headersOf(copy[2])))
+    if (slot < 0) return
+    table.setState(slot, state, crashes, timeMs)
+    table.setInt(slot, TRIES, tries)
+    if (lease === null) table.leases.delete(number)
+    else table.leases.set(number, lease)
+    if (copy !== undefined) table.setDouble(slot, RECORD_AT, offset)
+    if (note === undefined) return
+    table.setDouble(slot, NOTE_AT, note === null ? -1 : offset)
+    table.setNoteBytes(slot, noteBytes(note))
+  }
+
+  /** A part has no leases. The rows that had them are missing only if the log is damaged, or has lost its end after a trim. */
+  #requeueUnleased(): void {
+    const { table } = this
+    for (let slot = 0; slot < table.slotsEnd; slot++)
+      if (table.stateOf(slot) === RUNNING && !table.leases.has(table.double(slot, NUMBER)))
+        table.setState(slot, WAITING, table.crashesOf(slot), table.double(slot, TIME_MS))
+  }
+}
+
+const emptyHead = (first: number): EntryHead => ({
+  seen: first,
+  cleanedTo: first,
+  logBytes: 0,
+  replayFrom: first,
+  jobs: 0,
+  startedMs: 0,
+  settings: {},
+  offer: null,
+})
+
+/** Searches backwards for the last entry. */
+async function findHead(records: QueueRecords, first: number, last: number): Promise<EntryHead | undefined> {
+  for (let end = last, span = 1; end > first; end -= span, span *= 8) {
+    let head: EntryHead | undefined
+    const visit = (record: Scanned): void => {
+      if (record.isEntry) head = record.entry()
+    }
+    for (let next = Math.max(end - span, first); next < end; )
+      next = await records.scan(next, end, span > 64 ? SCAN_BYTES : LOOKUP_BYTES, { visit, onDamage() {} })
+    if (head !== undefined) return head
+  }
+  return undefined
+}

@@ -1,0 +1,442 @@
+import { assert, type Timer, WalrusError } from '@walrus-log/core'
+import { DueAlarm, type DueClock } from '../../../runtime/due-alarm.js'
+import { closedError } from '../../shared/errors.js'
+import {
+  type Grant,
+  JOB_STATES,
+  type QueueLog,
+  type QueueOperation,
+  type QueuePort,
+  REQUEST_JOBS_MAX,
+  type SentCounts,
+  type SentStatus,
+} from '../../shared/queue.js'
+import type { ScheduleTarget } from '../../shared/schedule.js'
+import { pack } from '../../values/msgpack.js'
+import { CANCELLED, DONE, FAILED, hashOfId, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { noteBytes } from './queue-format.js'
+import { QueueStore } from './queue-store.js'
+import { ANSWER_BYTES, QueueViews } from './queue-views.js'
+import { type Call, QueueWorkers, type Take } from './queue-workers.js'
+
+/** A `result` waits for at most this many checks. */
+const RESULT_TICKS = 5
+/** The limit on the unanswered requests that are not a worker's. */
+const CALLS_MAX = 100_000
+/** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
+const DUE_RECHECK_MS = 10_000
+const EXPIRY_RECHECK_MS = 600_000
+
+type OpenCall = Call & { reject(error: unknown): void }
+/** Makes an answer once the turn's entry is durable. */
+type Answering = (views: QueueViews) => unknown
+
+/**
+ * The only writer of a queue's entries. It works in turns: read the new jobs, apply the requests, hand out jobs, write one entry, answer. It reaches
+ * logs and time only through its port. See README.md.
+ *
+ * Invariants: only a turn changes the state; nothing is answered before the entry that it depends on is durable; a turn's answers reflect all jobs
+ * that were acknowledged before their requests.
+ */
+export class QueueService {
+  /** Resolves once the service has ended, with its error if it has failed. */
+  readonly ended: Promise<Error | undefined>
+  readonly #port: QueuePort
+  readonly #target: ScheduleTarget
+  readonly #dueAlarm: DueAlarm
+  readonly #expiryAlarm: DueAlarm
+  /** All calls without an answer. */
+  readonly #open = new Set<OpenCall>()
+  /** What the next turn applies, in order. */
+  #inbox: (Call | ((nowMs: number) => void))[] = []
+  #verdicts: Call<'areNew'>[] = []
+  /** The calls of `result` that wait, by job. Under -1, the job may not be indexed yet. */
+  readonly #awaited = new Map<number, Call<'result'>[]>()
+  #log: QueueLog | undefined
+  #store!: QueueStore
+  #workers!: QueueWorkers
+  #wake: (() => void) | undefined
+  #isTurnDue = true
+  #tickTimer: Timer | undefined
+  #pollTimer: Timer | undefined
+  #ticks = 0
+  #isGranting = true
+  #refusal: Error | undefined
+
+  constructor(port: QueuePort, target: ScheduleTarget) {
+    this.#port = port
+    this.#target = target
+    this.#dueAlarm = new DueAlarm(rechecking(port.clock, DUE_RECHECK_MS), this.#requestTurn)
+    this.#expiryAlarm = new DueAlarm(rechecking(port.clock, EXPIRY_RECHECK_MS), this.#requestTurn)
+    this.ended = this.#run()
+  }
+
+  handle(request: QueueOperation, process: number): Promise<unknown> {
+    if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
+    if (this.#open.size >= CALLS_MAX && !('worker' in request)) {
+      const message = `queue ${this.#target.topic} has ${CALLS_MAX} unanswered calls; wait for fewer results at a time`
+      return Promise.reject(new WalrusError('MAILBOX_FULL', message))
+    }
+    return new Promise((resolve, reject) => {
+      const call: OpenCall = {
+        request,
+        process,
+        resolve: (answer) => this.#open.delete(call) && resolve(answer),
+        reject,
+      }
+      this.#open.add(call)
+      if (request.op === 'areNew') this.#verdicts.push(call as Call<'areNew'>)
+      else this.#inbox.push(call)
+      this.#requestTurn()
+    })
+  }
+
+  endProcess(process: number): void {
+    this.#inTurn((nowMs) => this.#workers.endProcess(process, nowMs))
+  }
+
+  endPolls(worker: number): void {
+    this.#inTurn(() => this.#workers.endPolls(worker))
+  }
+
+  #inTurn(action: (nowMs: number) => void): void {
+    this.#inbox.push(action)
+    this.#requestTurn()
+  }
+
+  readonly #requestTurn = (): void => {
+    this.#isTurnDue = true
+    this.#wake?.()
+  }
+
+  #untilWoken(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve
+    })
+  }
+
+  async #run(): Promise<Error | undefined> {
+    const { clock, sooner, jobsMax } = this.#port
+    const onFailed = (what: string, error: Error): void =>
+      this.#port.onFailed(`${what} queue ${this.#target.topic}`, error)
+    let failure: Error | undefined
+    try {
+      const log = await this.#port.openLog(this.#target)
+      this.#log = log
+      this.#store = await QueueStore.open(log, { clock, sooner, jobsMax, onFailed, onTrimmed: this.#requestTurn })
+      this.#workers = new QueueWorkers(this.#store, this.#port, clock.dateMs())
+      while (this.#refusal === undefined) {
+        this.#isTurnDue = false
+        await this.#turn()
+        if (this.#isTurnDue || this.#store.hasWork) continue
+        // A full index waits for room instead.
+        const cancel = this.#store.isFull ? undefined : log.watch(this.#store.seen, this.#requestTurn)
+        await this.#untilWoken()
+        cancel?.()
+      }
+    } catch (error) {
+      if (this.#refusal === undefined) failure = error as Error
+      this.#refusal ??= failure
+    }
+    for (const timer of [this.#dueAlarm, this.#expiryAlarm, this.#tickTimer, this.#pollTimer]) timer?.cancel()
+    for (const { reject } of this.#open) reject(this.#refusal)
+    await this.#store?.close()
+    this.#log?.close()
+    return failure
+  }
+
+  async #turn(): Promise<void> {
+    const [store, workers] = [this.#store, this.#workers]
+    store.maybeShrink()
+    const { state } = store
+    // Take the calls first, so that each of them sees the jobs that were added before it.
+    const inbox = this.#takeInbox()
+    const verdicts = this.#verdicts.splice(0)
+    await store.catchUp(workers.size > 0)
+    if (!store.hasChanges) for (const call of verdicts.splice(0)) this.#answerVerdict(call)
+    const nowMs = this.#port.clock.dateMs()
+    state.advance(nowMs)
+    const answers: [Call, Answering][] = []
+    for (const item of inbox) {
+      const answering = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
+      if (answering !== undefined) answers.push([item as Call, answering])
+    }
+    if (store.isCleaningDue) await store.clean()
+    if (this.#isGranting) workers.grant(nowMs)
+    const takes = workers.takeAnswered()
+    const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
+    const offered = takes.find(this.#isOffered)
+    const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
+    if (store.hasChanges || store.isCommitDue || isOfferStale) await this.#commit(takes, offered, nowMs)
+    assert(!store.hasChanges, 'nothing is answered before it is durable')
+    for (const { call, reply } of takes) call.resolve(reply)
+    for (const call of verdicts) this.#answerVerdict(call)
+    const views = new QueueViews(state.table, store.records, (job) => workers.progressOf(job))
+    for (const [job, calls] of finished) {
+      const sent = await views.job(state.table.slotOf(job), false)
+      for (const call of calls) call.resolve(sent)
+    }
+    for (const [call, answering] of answers) call.resolve((await answering(views)) as never)
+    this.#setTimers(nowMs)
+  }
+
+  /** Leaves reports for the next turn if their results would make the entry too large. */
+  #takeInbox(): (Call | ((nowMs: number) => void))[] {
+    let bytes = 0
+    const end = this.#inbox.findIndex((item) => {
+      if (bytes >= ANSWER_BYTES) return true
+      if (typeof item !== 'function' && item.request.op === 'report')
+        for (const outcome of item.request.outcomes) bytes += noteBytes(outcome[4])
+      return false
+    })
+    this.#isTurnDue ||= end >= 0
+    return this.#inbox.splice(0, end < 0 ? this.#inbox.length : end)
+  }
+
+  /** Whether the last entry has made the take's only start durable in advance. */
+  readonly #isOffered = ({ call: { request }, reply, granted }: Take): boolean => {
+    const { offer, offered } = this.#store
+    if (offer === null || !offered?.isValid || reply.cancelled.length > 0) return false
+    return (
+      offer[0] === request.worker && offer[2] === request.sequence && granted.length === 1 && granted[0] === offered.job
+    )
+  }
+
+  /** Writes the turn's entry. Meanwhile it reads the granted jobs, and answers what does not depend on the entry. */
+  async #commit(takes: Take[], offered: Take | undefined, nowMs: number): Promise<void> {
+    const store = this.#store
+    let isWritten = false
+    const written = store.commit(this.#isGranting ? this.#workers.offer(nowMs) : null)
+    const onSettled = (): void => {
+      isWritten = true
+      this.#wake?.()
+    }
+    written.then(onSettled, onSettled)
+    try {
+      await this.#fillReplies(takes, offered)
+      for (let asked = 0; !isWritten; ) {
+        if (this.#verdicts.length > asked) asked = await this.#answerNewJobs()
+        else await this.#untilWoken()
+      }
+    } finally {
+      // The next service must find the entry.
+      await written
+    }
+    store.finishCommit()
+    // Jobs that were admitted meanwhile have yet to be handed out.
+    this.#isTurnDue ||= store.offered !== undefined
+  }
+
+  /** Answers the verdicts on jobs whose ids were free. Resolves to the number of those that must wait. */
+  async #answerNewJobs(): Promise<number> {
+    const store = this.#store
+    const calls = this.#verdicts.splice(0)
+    await store.catchUp(this.#workers.size > 0)
+    const later = calls.filter((call) => {
+      const isKnown = call.request.offsets.every((offset) => store.isSurelyNew(offset))
+      if (isKnown) this.#answerVerdict(call)
+      return !isKnown
+    })
+    this.#verdicts = later.concat(this.#verdicts)
+    return later.length
+  }
+
+  #answerVerdict({ request, resolve }: Call<'areNew'>): void {
+    resolve(request.offsets.map((offset) => this.#store.isNew(offset)))
+  }
+
+  async #fillReplies(takes: readonly Take[], offered: Take | undefined): Promise<void> {
+    const { records, state } = this.#store
+    const { table } = state
+    for (const take of takes) {
+      const grants: Grant[] = []
+      for (const job of take.granted) {
+        const slot = table.slotOf(job)
+        const offset = table.double(slot, RECORD_AT)
+        const record = records.takeCached(offset) ?? (await records.recordOf(job, offset))
+        grants.push([job, table.int(slot, TRIES), table.crashesOf(slot), record])
+      }
+      if (grants.length > 0) take.reply.grants = new Uint8Array(pack(grants, 'jobs'))
+      if (take === offered) take.call.resolve(take.reply)
+    }
+  }
+
+  /** Returns undefined if the call waits. */
+  #apply(call: Call, nowMs: number): Answering | undefined {
+    const { request } = call
+    const { state } = this.#store
+    const workers = this.#workers
+    switch (request.op) {
+      case 'take':
+        return void workers.take(call as Call<'take'>, nowMs)
+      case 'beat':
+        return void workers.beat(call as Call<'beat'>)
+      case 'report':
+        workers.report(request, nowMs)
+        break
+      case 'wake':
+        workers.wake(request)
+        break
+      case 'withdraw':
+        workers.withdraw(request, nowMs)
+        break
+      case 'leave':
+        workers.leave(request, nowMs)
+        break
+      case 'configure':
+        state.configure(request.settings)
+        break
+      case 'forget':
+        this.#endResults(request.caller)
+        break
+      case 'get':
+      case 'result':
+      case 'cancel':
+      case 'retry':
+        return this.#applyToJob(call as Call<typeof request.op>, nowMs)
+      case 'settings':
+        return () => state.settings
+      case 'counts':
+        return () => this.#counts()
+      case 'status':
+        return (views) => this.#status(views)
+      case 'list':
+        return (views) => views.list(request)
+      case 'clear':
+        return this.#clear(request)
+    }
+    return () => null
+  }
+
+  #applyToJob(call: Call<'get' | 'result' | 'cancel' | 'retry'>, nowMs: number): Answering | undefined {
+    const { request } = call
+    const { state, isFull } = this.#store
+    const { table } = state
+    const slot = state.find(hashOfId(request.id))
+    const job = slot < 0 ? -1 : table.double(slot, NUMBER)
+    if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE)) {
+      const waiting = call as Call<'result'>
+      return void (this.#awaited.get(job)?.push(waiting) ?? this.#awaited.set(job, [waiting]))
+    }
+    if (slot < 0 && isFull) {
+      this.#open.delete(call as OpenCall)
+      return void (call as OpenCall).reject(unindexedError(this.#target.topic))
+    }
+    if (request.op === 'get' || request.op === 'result')
+      return (views) => views.job(table.slotOf(job), request.op === 'get')
+    if (slot < 0) return () => false
+    if (request.op === 'cancel') {
+      const isCancelled = state.cancel(slot, nowMs)
+      if (table.stateOf(slot) === RUNNING) this.#workers.onCancelled(job)
+      return () => isCancelled
+    }
+    const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
+    // Otherwise an earlier copy of this request has revived the job, or another caller.
+    if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) state.retry(slot, nowMs)
+    return () => job === request.job
+  }
+
+  #clear({ state: name, before }: QueueOperation<'clear'>): Answering {
+    const { state } = this.#store
+    const { table } = state
+    const wanted = JOB_STATES.indexOf(name)
+    let count = 0
+    for (let slot = 0; slot < table.slotsEnd && count < REQUEST_JOBS_MAX; slot++) {
+      if (table.stateOf(slot) !== wanted || table.double(slot, NUMBER) >= before) continue
+      state.remove(slot)
+      count++
+    }
+    return () => count
+  }
+
+  /** Removes and returns the waits for the jobs that this turn has finished or removed. */
+  #takeFinished(): [job: number, calls: Call<'result'>[]][] {
+    const { table, changes } = this.#store.state
+    const finished: [number, Call<'result'>[]][] = []
+    for (const job of [...changes.jobs.keys(), ...changes.removed]) {
+      const calls = this.#awaited.get(job)
+      const slot = calls === undefined ? -1 : table.slotOf(job)
+      if (calls === undefined || (slot >= 0 && table.stateOf(slot) < DONE)) continue
+      this.#awaited.delete(job)
+      finished.push([job, calls])
+    }
+    return finished
+  }
+
+  /** Ends the waits of one caller, or of all. */
+  #endResults(caller?: number): void {
+    const isEnded = ({ request }: Call<'result'>): boolean => caller === undefined || request.caller === caller
+    for (const [job, calls] of this.#awaited) {
+      const kept = calls.filter((call) => !isEnded(call))
+      for (const call of calls) if (isEnded(call)) call.resolve('again')
+      if (kept.length === 0) this.#awaited.delete(job)
+      else this.#awaited.set(job, kept)
+    }
+  }
+
+  #counts(): SentCounts {
+    const { state, seen } = this.#store
+    return { counts: [...state.counts], isPaused: state.settings.isPaused, seen }
+  }
+
+  async #status(views: QueueViews): Promise<SentStatus> {
+    const { state, isFull } = this.#store
+    const { settings, waitingSinceMs } = state
+    return {
+      ...this.#counts(),
+      settings,
+      isFull,
+      waitingSinceMs: Number.isFinite(waitingSinceMs) ? waitingSinceMs : null,
+      oldestRunning: await views.oldestRunning(),
+      workers: this.#workers.describe(),
+    }
+  }
+
+  /** `nowMs` is the time at which the turn has handed out jobs. */
+  #setTimers(nowMs: number): void {
+    const { clock, tickMs, pollMs } = this.#port
+    const { state } = this.#store
+    this.#dueAlarm.set(state.dueMs(nowMs))
+    this.#expiryAlarm.set(state.expiryMs)
+    if (tickMs !== undefined && (this.#awaited.size > 0 || this.#store.records.hasCache || this.#workers.needsTicks))
+      this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
+    if (pollMs !== undefined && this.#workers.size > 0)
+      this.#pollTimer ??= clock.after(pollMs, () => this.#inTurn(this.#endAllPolls))
+  }
+
+  readonly #tick = (nowMs: number): void => {
+    this.#tickTimer = undefined
+    this.#workers.tick(nowMs)
+    this.#store.records.age()
+    if (++this.#ticks % RESULT_TICKS === 0) this.#endResults()
+  }
+
+  readonly #endAllPolls = (): void => {
+    this.#pollTimer = undefined
+    this.#workers.endPolls()
+  }
+
+  /** Call when the log is about to close. Requests are still answered. */
+  stopGranting(): void {
+    this.#isGranting = false
+  }
+
+  /** Finishes the turn, and rejects all other calls. */
+  async close(): Promise<void> {
+    this.#refusal ??= closedError()
+    this.#requestTurn()
+    await this.ended
+  }
+}
+
+const rechecking = (clock: DueClock, recheckMs: number): DueClock => ({
+  dateMs: () => clock.dateMs(),
+  after: (ms, action) => clock.after(ms, action),
+  recheckMs: Math.max(clock.recheckMs ?? 0, recheckMs),
+})
+
+const unindexedError = (topic: string): WalrusError =>
+  new WalrusError(
+    'RESOURCE_EXHAUSTED',
+    `queue ${topic} has more jobs than its index holds, and this id is not among the first; call again when the backlog is smaller`,
+  )

@@ -1,0 +1,355 @@
+import { assert, WalrusError } from '@walrus-log/core'
+import { INDEXED_JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../shared/queue.js'
+import {
+  FREE,
+  ID_HASH,
+  NOTE_AT,
+  NUMBER,
+  PAGE_ROWS,
+  RECORD_AT,
+  RUNNING,
+  STORED_ROW_BYTES,
+  type TablePart,
+  TIME_MS,
+  TRIES,
+  WAITING,
+} from './job-table.js'
+import { encodeEntry, newJobOf, type Offer, type Row } from './queue-format.js'
+import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
+import { type Duplicates, QueueReplay } from './queue-replay.js'
+import { Changes, QueueState } from './queue-state.js'
+
+/** The log is not shortened until it has this much garbage. It is trimmed in steps of half as much. */
+const SLACK_BYTES = 16 * 1024 * 1024
+/** With less slack, the entries of one cleaning would cause the next. */
+const SLACK_BYTES_MIN = 8192
+/** An estimate of a job's share of the rows and checkpoints. */
+const ROWS_BYTES = 3 * STORED_ROW_BYTES
+/** A checkpoint is written once a replay would apply this many records and rows after the last one, or half as many as there are jobs. */
+const TAIL_ITEMS = 250_000
+/** A replay applies an item in about the time in which it reads this much. */
+const ITEM_BYTES = 1024
+/** An entry is written after this many items, even if nothing has changed, so that a replay soon finds the last one. */
+const UNCOVERED_ITEMS = 4096
+/** With more waiting jobs, new ones are not cached, because they will not start soon. */
+const CACHED_JOBS_MAX = 4096
+
+export type StorePort = Pick<QueuePort, 'clock' | 'sooner' | 'jobsMax'> & {
+  onFailed(what: string, error: Error): void
+  /** Called when `hasWork` may have become true. */
+  onTrimmed(): void
+}
+
+/**
+ * Keeps a `QueueState` in its log. Checkpoints bound the replay, and old jobs are copied forward so that the log can be trimmed. After a failure it
+ * is unusable. Call one method at a time; only `catchUp` and reads may run beside a `commit`.
+ *
+ * Invariants: `state` reflects the records below `seen`; `#cleanedTo <= seen`; no job's record or note is below `#cleanedTo`.
+ */
+export class QueueStore {
+  state: QueueState
+  seen: number
+  readonly records: QueueRecords
+  /** The last entry's. */
+  offer: Offer | null
+  /** The first job record since the last entry, and whether the offer applies to it. */
+  offered: { job: number; isValid: boolean } | undefined
+  /** Set if the index has no room for the record at `seen`. */
+  isFull = false
+  readonly #log: QueueLog
+  readonly #port: StorePort
+  readonly #duplicates: Duplicates
+  readonly #slackBytes: number
+  readonly #tailItemsMax: number
+  readonly #jobsMax: number
+  /** The offset of the last entry. A later one in the log is another service's. */
+  #entryAt: number
+  /** The changes in the entry that is being written. */
+  #writing: Changes | undefined
+  #written: { offset: number; bytes: number } | undefined
+  #cleanedTo: number
+  #logBytes: number
+  /** Cleaned, but not trimmed yet. */
+  #cleanedBytes = 0
+  #trimming: Promise<void> | undefined
+  readonly #copies = new Map<number, JobRecord>()
+  /** A running job whose record is damaged. Cleaning waits for it. */
+  #cleaningAwaits = -1
+  #replayFrom: number
+  /** The work of a replay since the last checkpoint began, and since the last entry. */
+  #tailItems: number
+  #uncoveredItems = 0
+  #checkpoint: { from: number; slot: number } | undefined
+
+  private constructor(log: QueueLog, port: StorePort, replay: QueueReplay) {
+    const { head } = replay
+    const sooner = port.sooner ?? ((amount: number) => amount)
+    this.#log = log
+    this.#port = port
+    this.#slackBytes = Math.max(sooner(SLACK_BYTES), SLACK_BYTES_MIN)
+    this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
+    this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
+    this.state = new QueueState(replay.table, head.settings, head.startedMs)
+    this.records = replay.records
+    this.#duplicates = replay.duplicates
+    this.#entryAt = replay.entryAt
+    this.#cleanedTo = Math.max(head.cleanedTo, log.first)
+    this.seen = Math.max(head.seen, this.#cleanedTo)
+    this.#logBytes = head.logBytes
+    this.offer = head.offer
+    this.#replayFrom = head.replayFrom
+    // After damage, a new checkpoint spares the next replay the whole log.
+    this.#tailItems = replay.damage.length > 0 ? Number.POSITIVE_INFINITY : replay.items
+  }
+
+  static async open(log: QueueLog, port: StorePort): Promise<QueueStore> {
+    const replay = await QueueReplay.run(log, false)
+    const store = new QueueStore(log, port, replay)
+    for (const [from, to] of replay.damage) store.#reportDamage(from, to)
+    if (log.first > Math.max(replay.head.cleanedTo, replay.head.replayFrom))
+      store.#reportDamage(replay.head.cleanedTo, log.first)
+    await store.catchUp(false)
+    // The earlier service may have handed this job out before it wrote the next entry.
+    const { offer, offered, state } = store
+    const slot = offered?.isValid ? state.table.slotOf(offered.job) : -1
+    if (offer !== null && slot >= 0) state.start(slot, [...offer, false], port.clock.dateMs())
+    return store
+  }
+
+  #reportDamage(from: number, to: number): void {
+    const message = `offsets ${from} to ${to - 1} are damaged or missing, so jobs that were added there are lost, and others may run again; run 'walrus verify'`
+    this.#port.onFailed('reading', new WalrusError('SEGMENT_CORRUPT', message, { offset: from }))
+  }
+
+  /** Admits the jobs that were acknowledged before the call. Beside a `commit`, it stops at the first one that needs an entry. */
+  async catchUp(hasWorkers: boolean): Promise<void> {
+    const end = await this.#log.end()
+    if (this.seen >= end || (this.isFull && this.state.table.size >= this.#jobsMax)) return
+    const nowMs = this.#port.clock.dateMs()
+    let isStopped = false
+    this.isFull = false
+    const visitor = {
+      visit: (record: Scanned): boolean => {
+        isStopped = record.isEntry ? !this.#isOwn(record.offset) : !this.#maybeAdmit(record, hasWorkers, nowMs)
+        if (!isStopped) this.#count(record.bytes)
+        return !isStopped
+      },
+      onDamage: (from: number, to: number): void => this.#reportDamage(from, to),
+    }
+    while (this.seen < end && !isStopped)
+      this.seen = await this.records.scan(this.seen, end, end - this.seen > 64 ? SCAN_BYTES : LOOKUP_BYTES, visitor)
+  }
+
+  #isOwn(offset: number): boolean {
+    if (offset <= this.#entryAt) return true
+    if (this.#writing !== undefined) return false
+    throw new WalrusError('ASK_TIMEOUT', 'a late entry of an earlier service has reached the queue; retry')
+  }
+
+  #maybeAdmit(record: Scanned, hasWorkers: boolean, nowMs: number): boolean {
+    const { state } = this
+    this.isFull = state.table.size >= this.#jobsMax
+    if (this.isFull) return false
+    const isKept = hasWorkers && state.counts[WAITING] < CACHED_JOBS_MAX && record.bytes < SCAN_BYTES
+    const [stored, headers] = record.job(isKept)
+    const job = newJobOf(record.offset, stored, headers)
+    // A successor that lacks the entry in flight must come to the same decision.
+    if (this.#writing !== undefined && (this.#writing.freedIds.has(job.idHash[0]) || state.find(job.idHash) >= 0))
+      return false
+    const slot = state.admit(job, nowMs)
+    this.offered ??= { job: job.number, isValid: slot >= 0 && job.dueMs === undefined }
+    if (slot < 0) this.#duplicates.add(job.number)
+    else if (isKept) this.records.keep(job.number, stored)
+    return true
+  }
+
+  #count(bytes: number): void {
+    const items = 1 + Math.floor(bytes / ITEM_BYTES)
+    this.#logBytes += bytes
+    this.#tailItems += items
+    this.#uncoveredItems += items
+  }
+
+  /** Whether the record at this offset became a job; null if that is not known. */
+  isNew(offset: number): boolean | null {
+    if (this.state.table.slotOf(offset) >= 0) return true
+    if (this.#duplicates.has(offset)) return false
+    return offset >= this.#duplicates.knownFrom && offset < this.seen ? true : null
+  }
+
+  /** Beside a `commit`: whether the record at this offset is a job, whatever becomes of the entry. */
+  isSurelyNew(offset: number): boolean {
+    const slot = this.state.table.slotOf(offset)
+    return slot >= 0 && !this.#writing!.freedIds.has(this.state.table.int(slot, ID_HASH))
+  }
+
+  /** Whether another turn has work, even if nothing happens. */
+  get hasWork(): boolean {
+    return this.isCommitDue || this.isCleaningDue || (this.isFull && this.state.table.size < this.#jobsMax)
+  }
+
+  /** Whether a `commit` is needed before anything is answered. */
+  get hasChanges(): boolean {
+    return !this.state.changes.isEmpty
+  }
+
+  /** Whether the store needs a `commit` for itself. */
+  get isCommitDue(): boolean {
+    const isOfferUsed = this.offer !== null && this.offered !== undefined
+    return isOfferUsed || this.#uncoveredItems >= UNCOVERED_ITEMS || this.#isCheckpointDue || this.#isTrimDue
+  }
+
+  get #isCheckpointDue(): boolean {
+    return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 2)
+  }
+
+  get #isTrimDue(): boolean {
+    return this.#cleanedBytes >= this.#slackBytes / 2 && this.#trimming === undefined
+  }
+
+  /** Writes all changes as one record, which is atomic. Encodes them before it returns. */
+  async commit(offer: Offer | null): Promise<void> {
+    assert(this.#writing === undefined, 'one entry is written at a time')
+    const { state, seen } = this
+    const { table } = state
+    const part = this.#isCheckpointDue ? this.#nextPart() : null
+    const { changes } = state
+    const { removed, duplicates } = changes
+    const rows: Row[] = []
+    for (const [number, note] of changes.jobs) {
+      const slot = table.slotOf(number)
+      const row: Row = [
+        number,
+        table.stateOf(slot),
+        table.int(slot, TRIES),
+        table.crashesOf(slot),
+        table.double(slot, TIME_MS),
+        table.leases.get(number) ?? null,
+      ]
+      if (note !== undefined) row[6] = note
+      if (this.#copies.has(number)) row[7] = this.#copies.get(number)
+      rows.push(row)
+    }
+    const [cleanedTo, trims] = [this.#cleanedTo, this.#isTrimDue]
+    const { startedMs, given: settings } = state
+    const [logBytes, replayFrom, jobs] = [this.#logBytes, this.#replayFrom, table.size]
+    const batch = encodeEntry(
+      { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates },
+      this.#port.clock.dateMs(),
+    )
+    this.#writing = changes
+    state.changes = new Changes()
+    this.#copies.clear()
+    this.offer = offer
+    this.offered = undefined
+    this.#uncoveredItems = 0
+    this.#tailItems += rows.length + removed.length + duplicates.length
+    // A power failure must not keep the trim, and lose the copies.
+    const offset = await this.#log.append(batch, trims)
+    for (const [number, , , , , , note, copy] of rows) {
+      if (note !== undefined) table.setDouble(table.slotOf(number), NOTE_AT, note === null ? -1 : offset)
+      if (copy !== undefined) table.setDouble(table.slotOf(number), RECORD_AT, offset)
+    }
+    this.records.keepRows(offset, rows, batch.length)
+    this.#written = { offset, bytes: batch.length }
+    if (trims) this.#trim(cleanedTo)
+  }
+
+  /** Call when a `commit` has resolved, and no `catchUp` is running. */
+  finishCommit(): void {
+    const { offset, bytes } = this.#written!
+    this.#entryAt = offset
+    this.#writing = undefined
+    // Unless a job has arrived meanwhile, there is nothing to read.
+    if (offset !== this.seen) return
+    this.seen++
+    this.#count(bytes)
+  }
+
+  /** The last part is followed by the leases, which parts do not have. */
+  #nextPart(): TablePart {
+    const { table } = this.state
+    if (this.#checkpoint === undefined) this.#tailItems = 0
+    const checkpoint = this.#checkpoint ?? { from: this.seen, slot: 0 }
+    const part = table.dump(checkpoint.slot)
+    checkpoint.slot += PAGE_ROWS
+    this.#checkpoint = checkpoint.slot < table.slotsEnd ? checkpoint : undefined
+    if (this.#checkpoint !== undefined) return part
+    this.#replayFrom = checkpoint.from
+    for (const number of table.leases.keys()) this.state.store(table.slotOf(number))
+    return part
+  }
+
+  get isCleaningDue(): boolean {
+    const { liveBytes, size, leases } = this.state.table
+    if (this.#cleanedTo >= this.seen || leases.has(this.#cleaningAwaits)) return false
+    return this.#logBytes > 2 * (liveBytes + size * ROWS_BYTES) + this.#slackBytes
+  }
+
+  /** Makes the next entry copy the jobs among the log's first records, so that one old job does not keep all later records. */
+  async clean(): Promise<void> {
+    const { state, records } = this
+    const { table } = state
+    const live = new Map<number, JobRecord>()
+    const lost: number[] = []
+    let bytes = 0
+    const isAt = (number: number, offset: number): boolean => {
+      const slot = table.slotOf(number)
+      return slot >= 0 && table.double(slot, RECORD_AT) === offset
+    }
+    const visit = (record: Scanned): void => {
+      const { offset } = record
+      bytes += record.bytes
+      if (!record.isEntry) return void (isAt(offset, offset) && live.set(offset, record.job(true)[0]))
+      for (const row of record.entry().rows) if (row[7] !== undefined && isAt(row[0], offset)) live.set(row[0], row[7])
+    }
+    const onDamage = (from: number, to: number): void => {
+      for (let slot = 0; slot < table.slotsEnd; slot++) {
+        const at = table.double(slot, RECORD_AT)
+        if (table.stateOf(slot) !== FREE && at >= from && at < to) lost.push(slot)
+      }
+      if (lost.length > 0) this.#reportDamage(from, to)
+    }
+    const stepBytes = Math.min(SCAN_BYTES, this.#slackBytes / 4)
+    const next = await records.scan(this.#cleanedTo, this.seen, stepBytes, { visit, onDamage })
+    const running = lost.find((slot) => table.stateOf(slot) === RUNNING)
+    if (running !== undefined) {
+      this.#cleaningAwaits = table.double(running, NUMBER)
+      return
+    }
+    for (const slot of lost) state.remove(slot)
+    for (const [number, record] of live) {
+      const slot = table.slotOf(number)
+      const changed = state.changes.jobs.get(number)
+      state.store(slot, changed === undefined ? await records.noteOf(number, table.double(slot, NOTE_AT)) : changed)
+      this.#copies.set(number, record)
+    }
+    this.#cleanedTo = next
+    // The size of damaged records is not known, so the count is corrected when everything is cleaned.
+    this.#logBytes = next === this.seen ? 0 : this.#logBytes - bytes
+    this.#cleanedBytes += bytes
+  }
+
+  #trim(before: number): void {
+    this.#cleanedBytes = 0
+    // After a failure, the next trim catches up.
+    this.#trimming = this.#log
+      .trim(before)
+      .catch((error) => this.#port.onFailed('trimming', error))
+      .then(() => {
+        this.#trimming = undefined
+        this.#port.onTrimmed()
+      })
+  }
+
+  /** Frees the memory of a backlog that has gone. Call it only between turns. */
+  maybeShrink(): void {
+    const { table, given, startedMs } = this.state
+    if (table.isSparse && this.#checkpoint === undefined && !this.hasChanges)
+      this.state = new QueueState(table.compacted(), given, startedMs)
+  }
+
+  async close(): Promise<void> {
+    await this.#trimming
+  }
+}

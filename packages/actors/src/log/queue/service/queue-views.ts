@@ -1,0 +1,94 @@
+// Describes the jobs in a table, for a service or a read-only log.
+
+import { Heap } from '@walrus-log/core'
+import { JOB_STATES, type QueueOperation, type SentJob, type SentStatus } from '../../shared/queue.js'
+import {
+  DONE,
+  type JobTable,
+  NOTE_AT,
+  NOTE_BYTES,
+  NUMBER,
+  RECORD_AT,
+  RECORD_BYTES,
+  RUNNING,
+  TIME_MS,
+  TRIES,
+} from './job-table.js'
+import type { QueueRecords } from './queue-records.js'
+
+/** The limit on the inputs and notes in one answer, unless it has only one job. */
+export const ANSWER_BYTES = 8 * 1024 * 1024
+
+/** Copies a view, or a thread would be sent its whole buffer. */
+const own = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+
+/** The table must not change until the returned promises have settled. */
+export class QueueViews {
+  readonly #table: JobTable
+  readonly #records: QueueRecords
+  readonly #progressOf: (job: number) => Uint8Array | null
+
+  constructor(table: JobTable, records: QueueRecords, progressOf: (job: number) => Uint8Array | null) {
+    this.#table = table
+    this.#records = records
+    this.#progressOf = progressOf
+  }
+
+  /** Resolves to null for slot -1. */
+  async job(slot: number, hasRecord = true): Promise<SentJob | null> {
+    if (slot < 0) return null
+    const table = this.#table
+    const [job, state] = [table.double(slot, NUMBER), table.stateOf(slot)]
+    const record = hasRecord ? await this.#records.recordOf(job, table.double(slot, RECORD_AT)) : null
+    const note = await this.#records.noteOf(job, table.double(slot, NOTE_AT))
+    return {
+      job,
+      state: JOB_STATES[state],
+      attempts: table.int(slot, TRIES) + Number(state === RUNNING || state === DONE),
+      timeMs: table.double(slot, TIME_MS),
+      progress: state === RUNNING ? this.#progressOf(job) : null,
+      record: record && [record[0], record[1], own(record[2]), own(record[3])],
+      note: Array.isArray(note) ? note : own(note),
+      // A damaged result must not pass for none.
+      isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
+    }
+  }
+
+  async list({ state: name, limit, after }: QueueOperation<'list'>): Promise<SentJob[]> {
+    const table = this.#table
+    const state = JOB_STATES.indexOf(name)
+    const sign = state >= DONE ? -1 : 1
+    const rankOf = (slot: number): number => sign * table.double(slot, NUMBER)
+    const rankMin = after === null ? Number.NEGATIVE_INFINITY : sign * after
+    // The heap's first slot is the last of the list. Slots are roughly in the order of their numbers, so few enter it.
+    const chosen = new Heap<number>((slot) => -rankOf(slot))
+    for (let index = 0; index < table.slotsEnd; index++) {
+      const slot = sign > 0 ? index : table.slotsEnd - 1 - index
+      if (table.stateOf(slot) !== state || rankOf(slot) <= rankMin) continue
+      if (chosen.size === limit && rankOf(slot) > rankOf(chosen.first!)) continue
+      chosen.push(slot)
+      if (chosen.size > limit) chosen.take()
+    }
+    const listed: SentJob[] = []
+    let bytes = 0
+    for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
+      bytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
+      if (bytes > ANSWER_BYTES && listed.length > 0) break
+      listed.push((await this.job(slot))!)
+    }
+    return listed
+  }
+
+  async oldestRunning(): Promise<SentStatus['oldestRunning']> {
+    const table = this.#table
+    let oldest = -1
+    for (const number of table.leases.keys()) {
+      const slot = table.slotOf(number)
+      if (oldest < 0 || table.double(slot, TIME_MS) < table.double(oldest, TIME_MS)) oldest = slot
+    }
+    if (oldest < 0) return null
+    const job = table.double(oldest, NUMBER)
+    const record = await this.#records.recordOf(job, table.double(oldest, RECORD_AT))
+    return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)![0] }
+  }
+}

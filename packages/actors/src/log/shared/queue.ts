@@ -1,0 +1,229 @@
+// A queue's requests and answers, and what its service needs from a host or node. Property names and the order of tuples are wire format.
+//
+//   worker:    `take`, one at a time, and `report`, one at a time; `wake` ends a take; `leave` is its last request
+//   its relay: `beat`, one at a time, and `withdraw`; see `worker-relay.ts`
+//
+// Every request is safe to repeat. A job's *number* is the offset at which it was added.
+
+import type { Region } from '@walrus-log/core'
+import type { DueClock } from '../../runtime/due-alarm.js'
+import type { ScheduleTarget } from './schedule.js'
+
+/** The header that holds a job's `JobHeader`. The record's key is the job's id. */
+export const QUEUE_HEADER = 'walrus-queue'
+
+/** Anyone may have written it, so an invalid field counts as absent. */
+export interface JobHeader {
+  tenant?: string | undefined
+  priority?: number | undefined
+  dueAt?: number | undefined
+  retryMs?: readonly number[] | undefined
+}
+
+/** The state of a job. */
+export type JobState = 'waiting' | 'delayed' | 'running' | 'done' | 'failed' | 'cancelled'
+/** A state's index is stored. */
+export const JOB_STATES: readonly JobState[] = ['waiting', 'delayed', 'running', 'done', 'failed', 'cancelled']
+
+/** A job is a suspect after this many crashes in a row, and fails after one more. */
+export const SUSPECT_CRASHES = 2
+export const PRIORITY_MAX = 100
+export const RESULT_BYTES_MAX = 1024 * 1024
+export const PROGRESS_BYTES_MAX = 1024
+/** The limit on a worker's `parallel`, and on the jobs that one request names, lists or clears. */
+export const REQUEST_JOBS_MAX = 10_000
+/** Later jobs wait in the log until there is room in the index. */
+export const INDEXED_JOBS_MAX = 2_000_000
+/** The limit on `keepMax`. With it, finished jobs alone never fill the index. */
+export const KEPT_JOBS_MAX = 500_000
+
+export interface QueueSettings {
+  concurrency: number
+  concurrencyPerTenant: number
+  ratePerSecond: number
+  keepMs: number
+  keepFailedMs: number
+  keepMax: number
+  isPaused: boolean
+}
+
+/** A job's result in the topic's codec, or its last error. */
+export type JobNote = Uint8Array | [error: string, stack: string | null] | null
+
+export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | null, value: Uint8Array | null]
+
+/** One start of a job. `record` is null if it is damaged. */
+export type Grant = [job: number, tries: number, crashes: number, record: JobRecord | null]
+
+/** `release` returns the job without blame. */
+export type OutcomeKind = 'done' | 'failed' | 'retry' | 'postpone' | 'release'
+/** `sequence` is that of the take that was granted the job. */
+export type Outcome = [job: number, sequence: number, kind: OutcomeKind, delayMs: number, note: JobNote]
+
+/** A worker's complete state. It waits until there is news. */
+export interface TakeRequest {
+  worker: number
+  /** Rises with each take. */
+  sequence: number
+  parallel: number
+  /** The jobs whose handlers run. */
+  running: number[]
+  /** The jobs that were aborted, or whose outcomes are not acknowledged yet. */
+  ending: number[]
+  /** The last `TakeReply.hasSuspects`. */
+  knowsSuspects: boolean
+  /** Whether the worker may run a suspect now. Such a take waits only briefly. */
+  takesSuspect: boolean
+}
+
+export interface TakeReply {
+  /** `Grant[]` in msgpack, so that the threads on the way copy one buffer. */
+  grants: Uint8Array | null
+  lost: number[]
+  cancelled: number[]
+  hasSuspects: boolean
+  /** Set if the service did not know the worker, and so has none of its progress. */
+  isFirst: boolean
+}
+
+export interface SentJob {
+  job: number
+  state: JobState
+  attempts: number
+  /** When it became ready, is due, has started or has finished. */
+  timeMs: number
+  /** In msgpack. */
+  progress: Uint8Array | null
+  /** Null if it is damaged, or was not asked for. */
+  record: JobRecord | null
+  note: JobNote
+  /** Whether the note is damaged. */
+  isNoteLost: boolean
+}
+
+export interface SentCounts {
+  /** In the order of `JOB_STATES`. */
+  counts: number[]
+  isPaused: boolean
+  /** The jobs below this offset are counted. */
+  seen: number
+}
+
+export interface SentStatus extends SentCounts {
+  settings: QueueSettings
+  /** Whether further jobs wait in the log, because the index is full. */
+  isFull: boolean
+  /** When the job that has waited longest became ready. */
+  waitingSinceMs: number | null
+  oldestRunning: { id: string | null; startedMs: number; worker: number } | null
+  /** `host` and `pid` are null until the worker has reached this service. */
+  workers: { id: number; host: string | null; pid: number | null; parallel: number; running: number }[]
+}
+
+/** By `op`: a request's fields, and its answer. */
+export interface QueueCalls {
+  /** Null if the take is out of date. */
+  take: [TakeRequest, TakeReply | null]
+  report: [{ worker: number; outcomes: Outcome[]; progress: [job: number, progress: Uint8Array][] }, null]
+  /** Ends the takes up to `sequence`. */
+  wake: [{ worker: number; sequence: number }, null]
+  /** Waits for as long as the worker has no job. The answer may name a take whose jobs the worker seems not to have started. */
+  beat: [{ worker: number; host: string; pid: number }, number | null]
+  /** The worker will never start the jobs of this take. */
+  withdraw: [{ worker: number; sequence: number }, null]
+  leave: [{ worker: number; isCrash: boolean }, null]
+  /** For each offset, whether its record became a job. Null if that is not known. */
+  areNew: [{ offsets: number[] }, (boolean | null)[]]
+  get: [{ id: string }, SentJob | null]
+  /** Waits a limited time for the job to finish, and then answers `'again'`. `caller` is a random id. */
+  result: [{ id: string; caller: number }, SentJob | null | 'again']
+  /** Ends the caller's waits for results. */
+  forget: [{ caller: number }, null]
+  cancel: [{ id: string }, boolean]
+  /** `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. */
+  retry: [{ id: string; job: number; timeMs: number }, boolean]
+  counts: [object, SentCounts]
+  status: [object, SentStatus]
+  /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. */
+  list: [{ state: JobState; limit: number; after: number | null }, SentJob[]]
+  /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
+  clear: [{ state: JobState; before: number }, number]
+  settings: [object, QueueSettings]
+  configure: [{ settings: Partial<QueueSettings> }, null]
+}
+
+export type QueueOp = keyof QueueCalls
+export type QueueOperation<Op extends QueueOp = QueueOp> = { [Each in Op]: { op: Each } & QueueCalls[Each][0] }[Op]
+export type QueueAnswer<Op extends QueueOp> = QueueCalls[Op][1]
+export type QueueRequest<Op extends QueueOp = QueueOp> = ScheduleTarget & QueueOperation<Op>
+
+/** The requests that wait for news, and so need no timeout while the service is reachable. */
+export const isQueuePoll = ({ op }: { op: string }): boolean => op === 'take' || op === 'beat' || op === 'result'
+
+/** The requests whose outcome matters to the application if it is unknown. */
+export const isQueueChange = ({ op }: { op: string }): boolean =>
+  op === 'cancel' || op === 'retry' || op === 'clear' || op === 'configure'
+
+/** Asks the process's relay to keep a worker alive. It is answered when the worker has left. `wordAt` is -1 if the worker has no word. */
+export interface AttendRequest extends ScheduleTarget {
+  op: 'attend'
+  worker: number
+  /** The slot of the worker's thread. */
+  client: number
+  wordAt: number
+  host: string
+  pid: number
+}
+
+/** What a thread asks of its host. `ended` reports that a thread has ended without closing. */
+export type RelayedRequest = QueueRequest | AttendRequest | { op: 'ended'; client: number }
+
+/** Whole, verified batches in bytes [from, to) of `region`. Damaged ones are left out. `next` is the offset at which to continue. */
+export interface QueueBatches {
+  region: Region
+  from: number
+  to: number
+  next: number
+}
+
+/** The queue's one partition. Anyone appends jobs to it, but only the service appends entries. */
+export interface QueueLog {
+  /** The first offset, as of the opening or later. */
+  readonly first: number
+  /** The high watermark. It covers every acknowledged append. Throws `UNKNOWN_TOPIC` once the topic is deleted. */
+  end(): number | Promise<number>
+  /** Calls `wake` once, asynchronously, when the end passes `offset` or the topic is deleted. Returns a function that cancels this. */
+  watch(offset: number, wake: () => void): () => void
+  /** Calls `use` with about `bytesMax` of batches, starting with the one that contains `offset`. They are valid only during that call. */
+  read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result>
+  /**
+   * Appends a closed batch of one record under `QUEUE_PRODUCER_ID`, and resolves to its offset. With `isSynced`, it waits for a sync whatever the
+   * topic's durability. It must not succeed after another service has opened the log.
+   */
+  append(batch: Uint8Array, isSynced: boolean): Promise<number>
+  trim(before: number): Promise<void>
+  close(): void
+}
+
+export interface QueuePort {
+  readonly clock: DueClock
+  /** Resolves once every entry of an earlier service is either below the end, or will never be. Rejects unless the topic is a queue. */
+  openLog(target: ScheduleTarget): Promise<QueueLog>
+  /** Whether a worker that held jobs under an earlier service is known to be dead. `process` is what `handle` was given with its requests. */
+  isGone(worker: number, process: number): boolean
+  /** The interval of checks. Without it, no worker is ever taken for dead or blocked, and a `result` waits without a limit. */
+  readonly tickMs: number | undefined
+  /** For how many checks a worker of an earlier service may stay silent. Default: as for any other worker. */
+  readonly claimTicks?: number | undefined
+  /** The longest wait of a `take` or a `beat`. Default: no limit. */
+  readonly pollMs?: number | undefined
+  /** Reports a failure of a service, or damage that it has skipped. */
+  onFailed(what: string, error: Error): void
+  /** Lets simulations lower the thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
+  readonly sooner?: ((amount: number) => number) | undefined
+  /** Lets simulations lower `INDEXED_JOBS_MAX`. */
+  readonly jobsMax?: number | undefined
+}
+
+/** The usual `QueuePort.tickMs`. */
+export const QUEUE_TICK_MS = 1000
