@@ -4,6 +4,7 @@ import type { Destination, DistantPartition, NamedProducer } from '../log/shared
 import { MemoryGroups } from './memory-groups.js'
 import type { MemoryLog } from './memory-log.js'
 import { fenceProducer } from './memory-partition.js'
+import { MemoryQueues } from './memory-queue.js'
 import { memorySchedulerPort } from './memory-schedule.js'
 
 /** This timeout never expires, because every call is answered before the clock moves. */
@@ -17,6 +18,7 @@ export function notInKitError(what: string): WalrusError {
 export function memoryDestination(log: MemoryLog): Destination {
   const groups = new MemoryGroups(log)
   const scheduler = new Scheduler(memorySchedulerPort(log))
+  const queues = new MemoryQueues(log)
   const openProducer = (name: string, places: readonly DistantPartition[], epoch?: number): NamedProducer =>
     fenceProducer(
       name,
@@ -68,6 +70,7 @@ export function memoryDestination(log: MemoryLog): Destination {
     askMembers: (request) => groups.ask(request),
     answerQuestion: async (answer) => groups.questions.answer(answer),
     schedule: (request) => scheduler.handle(request),
+    queue: (request) => queues.handle(request),
     transact: (request) => groups.transactions.commit(request),
     scheduledCount: (topic, createdMs) => scheduler.count({ topic, createdMs }),
     scheduledRecords: (query) => scheduler.list(query),
@@ -77,6 +80,7 @@ export function memoryDestination(log: MemoryLog): Destination {
       await groups.transactions.drained()
       groups.transactions.close()
       await scheduler.close()
+      await queues.close()
     },
   }
 }

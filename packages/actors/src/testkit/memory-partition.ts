@@ -21,6 +21,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { NamedProducer, PartitionEnds } from '../log/shared/destination.js'
+import type { QueueBatches } from '../log/shared/queue.js'
 
 /** The id of the log's internal producer. No client producer has this id. */
 const OWN_PRODUCER = 0
@@ -28,6 +29,12 @@ const OWN_PRODUCER = 0
 const fenced = (): WalrusError =>
   new WalrusError('PRODUCER_FENCED', 'a newer producer has this producerId; close this one')
 const endOf = (batch: Region): number => batchBaseOffset(batch, 0) + batchRecordCount(batch, 0)
+
+function regionOf(bytes: Uint8Array): Region {
+  const region = Region.allocate(bytes.length)
+  region.put(0, bytes)
+  return region
+}
 
 /** Called for each batch that is stored. */
 export type OnStored = (records: number, bytes: number) => void
@@ -56,8 +63,7 @@ export class MemoryPartition {
 
   /** See `Destination.append`. */
   append(bytes: Uint8Array, isFirst = false): number {
-    const batch = Region.allocate(bytes.length)
-    batch.put(0, bytes)
+    const batch = regionOf(bytes)
     const count = batchRecordCount(batch, 0)
     const [id, epoch] = [batchProducerId(batch, 0), batchProducerEpoch(batch, 0)]
     const sequence = batchSequenceFirst(batch, 0)
@@ -67,12 +73,21 @@ export class MemoryPartition {
     if (answer === FENCED) throw fenced()
     if (answer === OUT_OF_SEQUENCE) throw new WalrusError('OUT_OF_SEQUENCE', 'the batch leaves a gap in its sequence')
     if (answer !== ADMIT) return answer
-    const offset = this.#next
+    noteBatch(this.producers, batch, 0, this.#next)
+    return this.#store(batch)
+  }
+
+  /** See `QueueLog.append`. Entries have no sequences. */
+  appendEntry(bytes: Uint8Array): number {
+    return this.#store(regionOf(bytes))
+  }
+
+  #store(batch: Region): number {
+    const [offset, count] = [this.#next, batchRecordCount(batch, 0)]
     stampBatch(batch, 0, { baseOffset: offset, acknowledgedOffset: offset, leaseEpoch: 0, segmentId: 0 })
-    noteBatch(this.producers, batch, 0, offset)
     this.#batches.push(batch)
     this.#next += count
-    this.#onStored(count, bytes.length)
+    this.#onStored(count, batch.byteLength)
     this.wake()
     return offset
   }
@@ -96,16 +111,28 @@ export class MemoryPartition {
 
   /** See `Destination.read`. */
   read(offset: number, bytesMax: number): Uint8Array | undefined {
+    const batches = this.#select(offset, bytesMax)
+    return batches.length === 0 ? undefined : Buffer.concat(batches.map(({ u8 }) => u8))
+  }
+
+  /** See `QueueLog.read`. */
+  readBatches(offset: number, bytesMax: number): QueueBatches {
+    const batches = this.#select(offset, bytesMax)
+    const region = regionOf(Buffer.concat(batches.map(({ u8 }) => u8)))
+    return { region, from: 0, to: region.byteLength, next: batches.length === 0 ? offset : endOf(batches.at(-1)!) }
+  }
+
+  #select(offset: number, bytesMax: number): Region[] {
     if (offset < this.#first)
       throw new WalrusError('OFFSET_OUT_OF_RANGE', `offset ${offset} was trimmed; read from ${this.#first}`, this.ends)
-    const parts: Uint8Array[] = []
+    const batches: Region[] = []
     let bytes = 0
-    for (const { u8 } of this.from(offset)) {
-      bytes += u8.length
-      if (bytes > bytesMax && parts.length > 0) break
-      parts.push(u8)
+    for (const batch of this.from(offset)) {
+      bytes += batch.byteLength
+      if (bytes > bytesMax && batches.length > 0) break
+      batches.push(batch)
     }
-    return parts.length === 0 ? undefined : Buffer.concat(parts)
+    return batches
   }
 
   offsetOfTime(timestampMs: number): number {

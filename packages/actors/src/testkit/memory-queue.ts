@@ -1,0 +1,71 @@
+import { processWarning, type Timer } from '@walrus-log/core'
+import { QueueServices } from '../log/queue/service/queue-services.js'
+import { QUEUE_TICK_MS, type QueueLog, type QueueRequest } from '../log/shared/queue.js'
+import type { ScheduleTarget } from '../log/shared/schedule.js'
+import { thisClock } from '../runtime/due-alarm.js'
+import { simulation } from '../runtime/simulation.js'
+import type { MemoryLog } from './memory-log.js'
+
+/** Runs the queues' services of one simulated process on a `MemoryLog`. They make no checks, so a job that runs for a month costs no events. */
+export class MemoryQueues {
+  readonly #log: MemoryLog
+  readonly #services = new QueueServices({
+    clock: thisClock,
+    tickMs: undefined,
+    openLog: async (target) => this.#openLog(target),
+    // There is one process, so the workers of an earlier service have died with it.
+    isGone: () => true,
+    onFailed: (what, error) => processWarning(`${what} has failed: ${error.message}`, 'WALRUS_QUEUE_FAILED'),
+  })
+  #turnMs = QUEUE_TICK_MS
+  #isKilled = false
+
+  constructor(log: MemoryLog) {
+    this.#log = log
+    simulation.onKill(() => {
+      this.#isKilled = true
+    })
+  }
+
+  handle(request: QueueRequest): Promise<unknown> {
+    const answer = this.#services.handle(request)
+    if (request.op !== 'take' || !request.takesSuspect) return answer
+    const timer = this.#limitTurn(request)
+    return answer.finally(() => timer.cancel())
+  }
+
+  /** Ends a take that holds the thread's turn for a suspect, as a check would. The limit doubles, so that a long wait takes few events. */
+  #limitTurn({ topic, createdMs, worker, sequence }: QueueRequest<'take'>): Timer {
+    return thisClock.after(this.#turnMs, () => {
+      this.#turnMs *= 2
+      this.#services.handle({ op: 'wake', topic, createdMs, worker, sequence }).catch(() => {})
+    })
+  }
+
+  #openLog({ topic, createdMs }: ScheduleTarget): QueueLog {
+    const partition = () => this.#log.partition({ topic, createdMs, partition: 0 })
+    const opened = partition()
+    return {
+      get first() {
+        return opened.ends.first
+      },
+      end: () => partition().ends.next,
+      watch: (offset, wake) => {
+        let isCancelled = false
+        const hasNews = opened.ends.next > offset || this.#log.find(topic, createdMs) === undefined
+        void (hasNews ? Promise.resolve() : opened.changed()).then(() => isCancelled || this.#isKilled || wake())
+        return () => {
+          isCancelled = true
+        }
+      },
+      read: async (offset, bytesMax, use) => use(partition().readBatches(offset, bytesMax)),
+      append: async (batch) => partition().appendEntry(batch),
+      trim: async (before) => partition().trim(before),
+      close() {},
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#services.close()
+  }
+}
