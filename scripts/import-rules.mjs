@@ -47,10 +47,9 @@ export const IMPORT_RULES = {
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
     'log/queue/service': 'runtime log/{shared,values,read}',
     'log/queue': 'runtime/** log/{shared,values,client,groups/**,queue/service}',
-    'log/host/{host-queues,queue-files,read-only-queues}.ts':
-      'runtime/** log/{shared,client,append,raw,queue/service,host}',
+    'log/raw/{raw-partition,raw-reader,read-positions}.ts': 'runtime/** log/{shared,lanes,pool,client,append}',
     'log/host':
-      'runtime/** log/{shared,values,lanes,pool,write,client,forward,direct,append,read,maintenance,transaction,groups/**,schedule,queue/service}',
+      'runtime/** log/{shared,values,lanes,pool,write,client,forward,direct,append,read,maintenance,transaction,groups/**,schedule,queue/service,raw}',
     'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,direct,append,read,groups/coordinator,host}',
     'log log/queue/job-queue.ts': 'runtime/** log/**',
     // The actor system. Its kernel is pure: threads, clocks and transports are passed to it.

@@ -148,7 +148,8 @@ export class JobQueue<In = unknown, Out = unknown> {
     const headers = headersOf(job, dueMs === undefined ? undefined : Math.ceil(Number(dueMs)))
     const { offset } = await this.topic.append(input, { key: id, headers, signal })
     if (job.id !== undefined) return { id, isNew: await unlessAborted(signal, this.#service.isNew(offset)) }
-    this.#service.noteAdded(1)
+    const indexing = this.#service.noteAdded()
+    if (indexing !== undefined) await unlessAborted(signal, indexing)
     return { id, isNew: true }
   }
 

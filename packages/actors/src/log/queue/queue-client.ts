@@ -7,7 +7,7 @@ import type { TopicPlace } from '../client/place.js'
 import { randomId } from '../shared/machine.js'
 import { type QueueAnswer, type QueueOp, type QueueOperation, REQUEST_JOBS_MAX, type SentJob } from '../shared/queue.js'
 
-/** A service that nobody calls does not run. After so many adds it is called anyway, so that it indexes them before a worker needs them. */
+/** A service that nobody calls does not run. After so many adds it is called anyway, so that a takeover finds few that it has not indexed. */
 const UNASKED_MAX = 4096
 
 type Verdict = [offset: number, resolve: (isNew: boolean | undefined) => void]
@@ -20,6 +20,7 @@ export class QueueClient {
   readonly #keepAlive = new KeepAlive()
   #verdicts: Verdict[] = []
   #unasked = 0
+  #indexing: Promise<unknown> | undefined
   /** The calls of `finished` that are still wanted. */
   #waits = 0
 
@@ -55,10 +56,13 @@ export class QueueClient {
     this.ask({ op: 'areNew', offsets: verdicts.map(([offset]) => offset) }).then(settle, () => settle([]))
   }
 
-  /** Call when jobs have been added without `isNew`. */
-  noteAdded(count: number): void {
-    this.#unasked += count
-    if (this.#unasked >= UNASKED_MAX && this.#verdicts.length === 0 && !this.client.isClosed) this.#askVerdicts()
+  /** Call when a job has been added without `isNew`. Now and then it returns a promise, which keeps the caller from outrunning the service. */
+  noteAdded(): Promise<unknown> | undefined {
+    if (++this.#unasked < UNASKED_MAX || this.client.isClosed) return undefined
+    const previous = this.#indexing
+    this.#unasked = 0
+    this.#indexing = this.ask({ op: 'areNew', offsets: [] }).catch(() => {})
+    return previous
   }
 
   /** Waits until the job has finished, also through an outage. Resolves to null if there is no such job. */

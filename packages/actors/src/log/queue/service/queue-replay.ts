@@ -62,7 +62,9 @@ export class QueueReplay {
   static async run(log: ReadableLog, addsUndecided: boolean): Promise<QueueReplay> {
     const records = new QueueRecords(log)
     const [end, { first }] = [await log.end(), log]
-    const head = (await findHead(records, first, end)) ?? emptyHead(first)
+    const found = await findHead(records, first, end)
+    const head = found ?? emptyHead(first)
+    if (found === undefined && !addsUndecided) return new QueueReplay(records, head, first, false)
     const replayFrom = async (from: number): Promise<QueueReplay> => {
       const replay = new QueueReplay(records, head, from, addsUndecided)
       await replay.follow(end)
