@@ -18,6 +18,8 @@ import { latency } from './latency.js'
 import { manyPartitions } from './many-partitions.js'
 import { nodeThreads } from './node-threads.js'
 import { open } from './open.js'
+import { queueAlone, queueShared } from './queue.js'
+import { queueBacklog } from './queue-backlog.js'
 import { randomRead } from './random-read.js'
 import { read } from './read.js'
 import { scan } from './scan.js'
@@ -60,6 +62,9 @@ export const CASES: readonly Case[] = [
   shared,
   sharedPeers,
   jobs,
+  queueShared,
+  queueAlone,
+  queueBacklog,
   cluster,
   topicAppendCluster,
   waitingCluster,

@@ -1,4 +1,4 @@
-import { atLeast, type Figure, figureOf, median } from '../figure.js'
+import { atLeast, type Figure, figureOf, median, type Target } from '../figure.js'
 import type { Child } from '../peers/run/child.js'
 import type { JobEngineName, JobOptions } from '../queues/job-engines.js'
 import { preparePlace } from '../queues/place.js'
@@ -15,7 +15,17 @@ const STEADY_MS = 1500
 const WINDOW_MS_MIN = 100
 const AIM = atLeast(10)
 
-const CONTENDERS: Record<string, { title: string; engine: JobEngineName } & JobOptions> = {
+export type Contenders = Record<string, { title: string; engine: JobEngineName } & JobOptions>
+
+/** What one process compares. Each pair is one of ours and a peer. */
+export interface Comparison {
+  name: string
+  contenders: Contenders
+  pairs: string[][]
+  aimOf?(ours: string): Target | undefined
+}
+
+const CONTENDERS: Contenders = {
   walrus: { title: 'Walrus', engine: 'walrus' },
   limits: { title: 'Walrus with limits', engine: 'walrus', hasLimits: true },
   bullmq: { title: 'BullMQ', engine: 'bullmq' },
@@ -36,11 +46,11 @@ const QUANTILES = { p50: 0.5, p99: 0.99 }
 type Processes = Map<string, StepProcess<JobSteps>>
 
 /** Returns each column's samples. A percentile has one sample, over the jobs of all rounds. */
-async function measure(settings: Settings, processes: Processes): Promise<Record<string, Samples>> {
+async function measure(settings: Settings, caseName: string, processes: Processes): Promise<Record<string, Samples>> {
   const columns: Record<string, Samples> = {}
   const inRounds = (column: string, step: (child: StepProcess<JobSteps>) => Promise<number>): Promise<Samples> => {
     const members = [...processes].map(([name, child]) => ({ name, warmBytes: 0, run: () => step(child) }))
-    return runRounds(settings, `jobs/${column}`, members)
+    return runRounds(settings, `${caseName}/${column}`, members)
   }
   const windowOf = (ms: number): number => scaled(settings, ms, WINDOW_MS_MIN)
   // Warm the JIT.
@@ -54,56 +64,70 @@ async function measure(settings: Settings, processes: Processes): Promise<Record
   return columns
 }
 
-function figuresOf(columns: Record<string, Samples>, [ours, peer]: string[]): Figure[] {
+function figuresOf(
+  { name, contenders, aimOf }: Comparison,
+  columns: Record<string, Samples>,
+  [ours, peer]: string[],
+): Figure[] {
+  const target = aimOf?.(ours)
   return Object.entries(columns).map(([column, samples]) =>
     figureOf({
-      name: `jobs/${column}-${ours}-${peer}`,
+      name: `${name}/${column}-${ours}-${peer}`,
       unit: column in QUANTILES ? 'ms' : 'jobs/s',
-      against: CONTENDERS[peer].title,
+      against: contenders[peer].title,
       values: samples[ours],
       baselines: samples[peer],
-      ...(CONTENDERS[ours].hasLimits && !(column in QUANTILES) && { target: AIM }),
+      ...(target && !(column in QUANTILES) && { target }),
     }),
   )
 }
 
 /** The tables of docs/internals/benchmarks-features.md. */
-function formatMarkdown(columns: Record<string, Samples>): string {
+function formatMarkdown(comparison: Comparison, columns: Record<string, Samples>): string {
+  const { contenders, pairs } = comparison
   const table = (heading: string, rows: string[][]): string =>
     formatMarkdownTable([heading, 'single adds', 'bulk adds', 'backlog', 'append to start, p50', 'p99'], rows)
-  const values = Object.entries(CONTENDERS).map(([name, { title }]) => [
+  const values = Object.entries(contenders).map(([name, { title }]) => [
     title,
     ...Object.entries(columns).map(
       ([column, samples]) => `${formatNumber(median(samples[name]))}${column in QUANTILES ? ' ms' : ''}`,
     ),
   ])
-  const ratios = PAIRS.map((pair) => [
-    pair.map((name) => CONTENDERS[name].title).join(' / '),
-    ...figuresOf(columns, pair).map(formatRatioCell),
+  const ratios = pairs.map((pair) => [
+    pair.map((name) => contenders[name].title).join(' / '),
+    ...figuresOf(comparison, columns, pair).map(formatRatioCell),
   ])
   return `\n${table('queue', values)}\n${table('ratio', ratios)}`
+}
+
+export async function compareInOneProcess(settings: Settings, comparison: Comparison): Promise<Figure[]> {
+  const processes: Processes = new Map()
+  const servers: (Child | undefined)[] = []
+  try {
+    for (const [name, contender] of Object.entries(comparison.contenders)) {
+      const { place, server } = await preparePlace(settings, contender.engine, `${comparison.name}-${name}`)
+      servers.push(server)
+      const words = [contender.engine, JSON.stringify(place), JSON.stringify(contender)]
+      processes.set(name, await startSteps('./jobs-process.js', words))
+    }
+    const columns = await measure(settings, comparison.name, processes)
+    settings.progress(formatMarkdown(comparison, columns))
+    return comparison.pairs.flatMap((pair) => figuresOf(comparison, columns, pair))
+  } finally {
+    await Promise.all([...processes.values()].map(({ kill }) => kill()))
+    await Promise.all(servers.map((server) => server?.kill()))
+  }
 }
 
 export const jobs: Case = {
   name: 'jobs',
   about: 'consumer.each with and without limits for each key, against BullMQ on Redis and pg-boss on PostgreSQL',
   isOptional: true,
-  async run(settings) {
-    const processes: Processes = new Map()
-    const servers: (Child | undefined)[] = []
-    try {
-      for (const [name, contender] of Object.entries(CONTENDERS)) {
-        const { place, server } = await preparePlace(settings, contender.engine, `jobs-${name}`)
-        servers.push(server)
-        const words = [contender.engine, JSON.stringify(place), JSON.stringify(contender)]
-        processes.set(name, await startSteps('./jobs-process.js', words))
-      }
-      const columns = await measure(settings, processes)
-      settings.progress(formatMarkdown(columns))
-      return PAIRS.flatMap((pair) => figuresOf(columns, pair))
-    } finally {
-      await Promise.all([...processes.values()].map(({ kill }) => kill()))
-      await Promise.all(servers.map((server) => server?.kill()))
-    }
-  },
+  run: (settings) =>
+    compareInOneProcess(settings, {
+      name: 'jobs',
+      contenders: CONTENDERS,
+      pairs: PAIRS,
+      aimOf: (ours) => (CONTENDERS[ours].hasLimits ? AIM : undefined),
+    }),
 }

@@ -22,7 +22,7 @@ const TITLES: Record<string, string> = {
   bullmq: 'BullMQ',
 }
 /** The columns beside the rate. */
-const DETAILS = [
+export const DETAILS = [
   { field: 'stallMs', name: 'stall', unit: 'ms', heading: 'longest stall, ms' },
   { field: 'slowestPercent', name: 'slowest', unit: '%', heading: "slowest process's share, %" },
   { field: 'switches', name: 'switches', unit: 'switches/job', heading: 'switches per job' },
@@ -34,7 +34,12 @@ type Load = (typeof LOADS)[number]
 type Results = (team: string, field: keyof Turn) => number[]
 
 /** Each round begins with another team. The warm-up takes turns too, so that no team has rested for longer than the others. */
-async function measure(settings: Settings, teams: Team[], { callers, warmUpRounds }: Load): Promise<Results> {
+export async function measureTeams(
+  settings: Settings,
+  name: string,
+  teams: Team[],
+  { callers, warmUpRounds }: Pick<Load, 'callers' | 'warmUpRounds'>,
+): Promise<Results> {
   const turns = Object.fromEntries(teams.map(({ name }) => [name, [] as Turn[]]))
   for (let round = 0; round < warmUpRounds + settings.rounds; round++) {
     const isWarmUp = round < warmUpRounds
@@ -43,7 +48,7 @@ async function measure(settings: Settings, teams: Team[], { callers, warmUpRound
       const team = teams[(round + step) % teams.length]
       const turn = await team.turn(callers, isWarmUp ? TURN_MS : scaled(settings, TURN_MS, TURN_MS_MIN))
       turns[team.name].push(turn)
-      settings.progress(`${NAME}/${callers} ${label}: ${team.name} ${formatNumber(turn.jobsPerSecond)}`)
+      settings.progress(`${name}/${callers} ${label}: ${team.name} ${formatNumber(turn.jobsPerSecond)}`)
     }
   }
   return (team, field) => turns[team].slice(warmUpRounds).map((turn) => turn[field])
@@ -103,7 +108,7 @@ export const sharedPeers: Case = {
       const figures: Figure[][] = []
       const rows: string[][][] = []
       for (const load of LOADS) {
-        const results = await measure(settings, teams, load)
+        const results = await measureTeams(settings, NAME, teams, load)
         figures.push(
           teams.slice(1).map(({ name }) => rateFigure(load, results, name)),
           detailFigures(load, results),

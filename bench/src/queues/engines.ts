@@ -5,7 +5,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { pathToFileURL } from 'node:url'
 import type * as Entry from '@walrus-log/actors'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
-import { JOBS_AT_ONCE, type Job, PROCESSES, type Queue, type QueuePlace } from './queue.js'
+import { JOBS_AT_ONCE, JOBS_KEPT, type Job, PROCESSES, type Queue, type QueuePlace, resultOf } from './queue.js'
 
 /** SQLite cannot notify another process, so an idle worker polls. */
 const POLL_MS = 5
@@ -20,6 +20,24 @@ async function walrus({ directory, packages }: QueuePlace): Promise<Queue> {
     async isSettled() {
       const group = await topic.describeGroup('workers')
       return group?.lag === 0 && group.members.filter(({ partitions }) => partitions.length === 1).length === PROCESSES
+    },
+  }
+}
+
+async function walrusQueue({ directory, packages }: QueuePlace): Promise<Queue> {
+  const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
+  const log = await Walrus.open(directory, { shared: true })
+  const queue = await log.queue<Job>('jobs', { keepMax: JOBS_KEPT })
+  const run = async (job: Job, handle: (job: Job) => void): Promise<object> => {
+    handle(job)
+    return resultOf(job)
+  }
+  return {
+    add: (job) => queue.add(job, { id: `job-${job.id}` }),
+    work: (handle) => void queue.work((job) => run(job, handle), { parallel: JOBS_AT_ONCE }),
+    async isSettled() {
+      const { waiting, running, failed } = await queue.counts()
+      return waiting + running + failed === 0
     },
   }
 }
@@ -71,8 +89,8 @@ async function sqlite({ directory, packages }: QueuePlace): Promise<Queue> {
 }
 
 interface BullMq {
-  Queue: new (name: string, options: object) => { add(name: string, job: Job): Promise<unknown> }
-  Worker: new (name: string, handle: (job: { data: Job }) => Promise<void>, options: object) => unknown
+  Queue: new (name: string, options: object) => { add(name: string, job: Job, options?: object): Promise<unknown> }
+  Worker: new (name: string, handle: (job: { data: Job }) => Promise<unknown>, options: object) => unknown
 }
 
 async function bullmq({ port, packages }: QueuePlace): Promise<Queue> {
@@ -86,5 +104,27 @@ async function bullmq({ port, packages }: QueuePlace): Promise<Queue> {
   }
 }
 
-export const ENGINES = { walrus, 'better-sqlite3': sqlite, bullmq }
+async function bullmqWithIds({ port, packages }: QueuePlace): Promise<Queue> {
+  const { Queue, Worker } = loadPackage<BullMq>(packages, 'bullmq')
+  const connection = { host: '127.0.0.1', port }
+  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: JOBS_KEPT } })
+  return {
+    add: (job) => queue.add('job', job, { jobId: `job-${job.id}` }),
+    work(handle) {
+      const run = async ({ data }: { data: Job }): Promise<object> => {
+        handle(data)
+        return resultOf(data)
+      }
+      new Worker('jobs', run, { connection, concurrency: JOBS_AT_ONCE })
+    },
+  }
+}
+
+export const ENGINES = {
+  walrus,
+  'walrus-queue': walrusQueue,
+  'better-sqlite3': sqlite,
+  bullmq,
+  'bullmq-ids': bullmqWithIds,
+}
 export type EngineName = keyof typeof ENGINES

@@ -1,14 +1,21 @@
-// The queues of the case `jobs`, each set up for its highest rate in one process. Each acknowledges a job only once it is synced.
+// The queues of the cases `jobs` and `queue`, each set up for its highest rate in one process. Each acknowledges a job only once it is synced.
 
+import { randomUUID } from 'node:crypto'
 import { Walrus } from '@walrus-log/actors'
+import { Cluster } from '@walrus-log/cluster'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
-import { JOBS_AT_ONCE, type Job, type QueuePlace } from './queue.js'
+import { JOBS_AT_ONCE, JOBS_KEPT, type Job, type QueuePlace, resultOf } from './queue.js'
 
 export interface JobOptions {
   /** Limit each tenant. BullMQ has no such option. */
   hasLimits?: boolean
   /** Walrus only: let a crash repeat as many jobs as in pg-boss, instead of as many as in BullMQ. */
   isBatched?: boolean
+  /** Give each job an id, and store its result. `walrus.queue` always does. */
+  hasIds?: boolean
+  /** `walrus.queue` only: open the log with `shared`, or connect to these nodes. */
+  isShared?: boolean
+  addresses?: string[]
 }
 
 export interface JobQueue {
@@ -60,31 +67,63 @@ async function walrus({ directory }: QueuePlace, { hasLimits, isBatched }: JobOp
   }
 }
 
+async function walrusQueue(
+  { directory }: QueuePlace,
+  { hasLimits, isShared, addresses }: JobOptions,
+): Promise<JobQueue> {
+  const log = await (addresses ? Cluster.connect(addresses) : Walrus.open(directory, { shared: isShared }))
+  const queue = await log.queue<Job>('jobs', {
+    keepMax: JOBS_KEPT,
+    ...(hasLimits && { concurrencyPerTenant: PARALLEL_PER_TENANT }),
+  })
+  const tenantOf = ({ tenant }: Job): string | undefined => (hasLimits ? tenant : undefined)
+  return {
+    add: (job) => queue.add(job, { id: randomUUID(), tenant: tenantOf(job) }),
+    addBulk: (jobs) => queue.addAll(jobs.map((input) => ({ input, id: randomUUID(), tenant: tenantOf(input) }))),
+    async work(handle) {
+      const worker = queue.work(async (job) => withResult(handle, job), { parallel: JOBS_AT_ONCE })
+      return () => worker.close({ deadlineMs: 10_000 })
+    },
+    async unfinished() {
+      const { waiting, running, failed } = await queue.counts()
+      return waiting + running + failed
+    },
+  }
+}
+
+function withResult(handle: (job: Job) => void, job: Job): object {
+  handle(job)
+  return resultOf(job)
+}
+
 interface BullMq {
   Queue: new (
     name: string,
     options: object,
   ) => {
-    add(name: string, job: Job): Promise<unknown>
-    addBulk(jobs: { name: string; data: Job }[]): Promise<unknown>
+    add(name: string, job: Job, options?: object): Promise<unknown>
+    addBulk(jobs: { name: string; data: Job; opts?: object | undefined }[]): Promise<unknown>
     getJobCountByTypes(...states: string[]): Promise<number>
   }
   Worker: new (
     name: string,
-    handle: (job: { data: Job }) => Promise<void>,
+    handle: (job: { data: Job }) => Promise<unknown>,
     options: object,
   ) => { waitUntilReady(): Promise<unknown>; close(): Promise<void> }
 }
 
-async function bullmq({ port, packages }: QueuePlace): Promise<JobQueue> {
+async function bullmq({ port, packages }: QueuePlace, { hasIds }: JobOptions): Promise<JobQueue> {
   const { Queue, Worker } = loadPackage<BullMq>(packages, 'bullmq')
   const connection = { host: '127.0.0.1', port }
-  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } })
+  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: hasIds ? JOBS_KEPT : true } })
+  const idOption = (): object | undefined => (hasIds ? { jobId: randomUUID() } : undefined)
   return {
-    add: (job) => queue.add('job', job),
-    addBulk: (jobs) => queue.addBulk(jobs.map((data) => ({ name: 'job', data }))),
+    add: (job) => queue.add('job', job, idOption()),
+    addBulk: (jobs) => queue.addBulk(jobs.map((data) => ({ name: 'job', data, opts: idOption() }))),
     async work(handle) {
-      const worker = new Worker('jobs', async ({ data }) => handle(data), { connection, concurrency: JOBS_AT_ONCE })
+      const run = async ({ data }: { data: Job }): Promise<unknown> =>
+        hasIds ? withResult(handle, data) : handle(data)
+      const worker = new Worker('jobs', run, { connection, concurrency: JOBS_AT_ONCE })
       await worker.waitUntilReady()
       return () => worker.close()
     },
@@ -98,12 +137,12 @@ interface Boss {
   createQueue(name: string, options: object): Promise<unknown>
   send(name: string, job: Job, options: object): Promise<unknown>
   insert(name: string, jobs: { data: Job }[]): Promise<unknown>
-  work(name: string, options: object, handle: (jobs: { data: Job }[]) => Promise<void>): Promise<unknown>
+  work(name: string, options: object, handle: (jobs: { id: string; data: Job }[]) => Promise<unknown>): Promise<unknown>
   offWork(name: string, options: object): Promise<unknown>
   getDb(): { executeSql(text: string): Promise<{ rows: { count: string }[] }> }
 }
 
-async function pgBoss({ directory, port, packages }: QueuePlace, { hasLimits }: JobOptions): Promise<JobQueue> {
+async function pgBoss({ directory, port, packages }: QueuePlace, { hasLimits, hasIds }: JobOptions): Promise<JobQueue> {
   const { PgBoss } = loadPackage<{ PgBoss: new (options: object) => Boss }>(packages, 'pg-boss')
   const boss = new PgBoss({ host: directory, port, user: 'bench', database: 'postgres', useListenNotify: true })
   boss.on('error', ({ message }) => {
@@ -112,7 +151,10 @@ async function pgBoss({ directory, port, packages }: QueuePlace, { hasLimits }: 
   await boss.start()
   await boss.createQueue('jobs', { notify: true })
   const sql = (text: string) => boss.getDb().executeSql(text)
-  const groupOf = ({ tenant }: Job): object => (hasLimits ? { group: { id: tenant } } : {})
+  const optionsOf = ({ tenant }: Job): object => ({
+    ...(hasLimits && { group: { id: tenant } }),
+    ...(hasIds && { id: randomUUID() }),
+  })
   const options = {
     localConcurrency: BOSS_WORKERS,
     batchSize: BOSS_BATCH_JOBS,
@@ -120,20 +162,23 @@ async function pgBoss({ directory, port, packages }: QueuePlace, { hasLimits }: 
     // The shortest interval that it accepts.
     pollingIntervalSeconds: 0.5,
     notifyPollingIntervalSeconds: 0.5,
+    ...(hasIds && { perJobResults: true }),
     ...(hasLimits && { groupConcurrency: PARALLEL_PER_TENANT }),
   }
   return {
-    add: (job) => boss.send('jobs', job, groupOf(job)),
+    add: (job) => boss.send('jobs', job, optionsOf(job)),
     addBulk: (jobs) =>
       boss.insert(
         'jobs',
-        jobs.map((data) => ({ data, ...groupOf(data) })),
+        jobs.map((data) => ({ data, ...optionsOf(data) })),
       ),
     // Autovacuum would do this for a backlog that had grown over minutes.
     analyze: () => sql('ANALYZE pgboss.job'),
     async work(handle) {
       await boss.work('jobs', options, async (jobs) => {
+        if (hasIds) return jobs.map(({ id, data }) => ({ id, status: 'completed', output: withResult(handle, data) }))
         for (const { data } of jobs) handle(data)
+        return undefined
       })
       return () => boss.offWork('jobs', { wait: true })
     },
@@ -143,5 +188,5 @@ async function pgBoss({ directory, port, packages }: QueuePlace, { hasLimits }: 
   }
 }
 
-export const JOB_ENGINES = { walrus, bullmq, 'pg-boss': pgBoss }
+export const JOB_ENGINES = { walrus, 'walrus-queue': walrusQueue, bullmq, 'pg-boss': pgBoss }
 export type JobEngineName = keyof typeof JOB_ENGINES

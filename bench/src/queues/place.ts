@@ -19,12 +19,14 @@ export async function preparePlace(
   const tools = new SetUpTools(settings.progress)
   const place = { directory: join(settings.directory, name), port: await freePort(), packages: '' }
   mkdirSync(place.directory)
-  if (engine === 'walrus') return { place: { ...place, packages: THIS_BUILD } }
+  if (engine.startsWith('walrus')) return { place: { ...place, packages: THIS_BUILD } }
   if (engine === 'better-sqlite3') return { place: { ...place, packages: await installNodePackages(tools) } }
   place.packages = await tools.prepared('queues', async (cwd) => {
     await tools.run('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
   })
   const { directory, port } = place
-  const plan = await (engine === 'bullmq' ? syncedRedis(tools, directory, port) : syncedPostgres(directory, port))
+  const plan = await (engine.startsWith('bullmq')
+    ? syncedRedis(tools, directory, port)
+    : syncedPostgres(directory, port))
   return { place, server: await startServer(name, plan, directory, port) }
 }

@@ -11,7 +11,7 @@ export interface Queue {
   add(job: Job): Promise<unknown>
   /** Starts to handle jobs, at least once each. */
   work(handle: (job: Job) => void): void
-  /** For a queue that assigns its jobs to workers: whether every process has its share, and all completions are stored. */
+  /** Whether all completions are stored, and every process has its share if the queue assigns any. */
   isSettled?(): Promise<boolean>
 }
 
@@ -25,5 +25,9 @@ export interface QueuePlace {
 
 /** How many processes use a queue that is shared. */
 export const PROCESSES = 4
+/** How many done jobs are kept, with their ids and results. */
+export const JOBS_KEPT = 100_000
+/** What a handler returns where results are stored. */
+export const resultOf = ({ id }: Job): object => ({ pages: id % 100 })
 /** How many jobs a worker takes at once. */
 export const JOBS_AT_ONCE = 100
