@@ -1,61 +1,60 @@
-import { fork } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
 
 const JOBS = 120
 
 const directory = mkdtempSync(join(tmpdir(), 'walrus-jobs-'))
 process.env.WALRUS_DATA_DIR = directory
+const { walrus, reports } = await import('./jobs.js')
 
-async function start() {
-  const worker = fork(new URL('./worker.js', import.meta.url))
-  await once(worker, 'message')
-  return worker
+/** Resolves once the worker has started a job. `started` lists its jobs, and grows. */
+async function startWorker() {
+  const file = fileURLToPath(new URL('./worker.js', import.meta.url))
+  const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'inherit'] })
+  /** @type {string[]} */
+  const started = []
+  const lines = createInterface({ input: child.stdout }).on('line', (line) => started.push(line))
+  await once(lines, 'line')
+  /** @param {NodeJS.Signals} signal */
+  const stop = (signal) => child.kill(signal) && once(child, 'close')
+  return { started, stop }
 }
 
-/** @param {import('node:child_process').ChildProcess} worker */
-const kill = (worker) => worker.kill('SIGKILL') && once(worker, 'exit')
-
-const workers = [await start(), await start()]
-const { walrus, statusOf, submit } = await import('./jobs.js')
 const jobs = Array.from({ length: JOBS }, (_, number) => ({
   id: `report-${number}`,
   tenant: `tenant-${number % 7}`,
-  isPaying: number % 3 === 0,
+  priority: number % 3 === 0 ? 1 : 0, // paying customers go first
   input: { pages: 1 + (number % 5) },
 }))
-const states = () => Promise.all(jobs.map(({ id }) => statusOf(id)))
+const thirds = [0, 1, 2].map((third) => jobs.filter((_, number) => Math.floor((3 * number) / JOBS) === third))
 
-async function untilHandled() {
-  for (const name of ['jobs-free', 'jobs-paid']) {
-    const topic = await walrus.topic(name)
-    while ((await topic.groups())[0]?.lag !== 0) await sleep(50)
-  }
-}
+// Each job is added twice, as by a customer who clicks twice.
+await reports.addAll([...thirds[0], ...thirds[0]])
+const killed = await startWorker()
+await killed.stop('SIGKILL')
+console.log(`killed a worker after ${(await reports.counts()).done} jobs`)
 
-// Each job is submitted twice, as by a customer who clicks twice.
-for (const [at, worker] of workers.entries()) {
-  const some = jobs.filter((_, number) => number % workers.length === at)
-  await Promise.all([...some, ...some].map(submit))
-  await kill(worker)
-  console.log(`killed a worker after ${(await states()).filter(({ status }) => status === 'done').length} jobs`)
-  workers[at] = await start()
-}
-await untilHandled()
-const finished = await states()
-await Promise.all(jobs.map(submit))
-await untilHandled()
-const again = await states()
+await reports.addAll([...thirds[1], ...thirds[1]])
+const old = await startWorker()
+await old.stop('SIGTERM')
+console.log(`stopped a worker after ${(await reports.counts()).done} jobs`)
+
+await reports.addAll([...thirds[2], ...thirds[2]])
+const last = await startWorker()
+const results = await Promise.all(jobs.map(({ id }) => reports.result(id)))
+const addedAgain = await reports.addAll(jobs)
+await last.stop('SIGTERM')
 await walrus.close()
-await Promise.all(workers.map(kill))
 rmSync(directory, { recursive: true })
 
-for (const [at, { id, input }] of jobs.entries()) {
-  const { status, progress, result, attempts } = again[at]
-  const isRight = status === 'done' && progress === 1 && result === `report of ${input.pages} pages`
-  if (!isRight || attempts !== finished[at].attempts) throw new Error(`${id} is ${JSON.stringify(again[at])}`)
-}
-console.log(`${JOBS} jobs are done, and none ran again when it was submitted again`)
+for (const [at, { id, input }] of jobs.entries())
+  if (results[at] !== `report of ${input.pages} pages`) throw new Error(`${id} has the result ${results[at]}`)
+if (addedAgain.some(({ isNew }) => isNew)) throw new Error('a finished job was added again')
+const started = [...old.started, ...last.started]
+if (new Set(started).size < started.length) throw new Error('a job ran again, although its worker was not killed')
+console.log(`${JOBS} jobs are done, and only those of the killed worker ran again`)

@@ -1,11 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { work } from './jobs.js'
+import { reports, walrus } from './jobs.js'
 
-process.send?.('working')
-await work(async ({ pages }, { signal, report }) => {
-  for (let page = 1; page <= pages; page++) {
-    await sleep(5, undefined, { signal })
-    await report(page / pages)
-  }
-  return `report of ${pages} pages`
-})
+const worker = reports.work(
+  async ({ pages }, { id, signal, progress }) => {
+    console.log(`started ${id}`)
+    for (let page = 1; page <= pages; page++) {
+      await sleep(5, undefined, { signal })
+      progress(page / pages)
+    }
+    return `report of ${pages} pages`
+  },
+  { parallel: 4, retryMs: [1000, 10_000], timeoutMs: 60_000 },
+)
+
+process.once('SIGTERM', () => worker.close({ deadlineMs: 25_000 }).finally(() => walrus.close()))
