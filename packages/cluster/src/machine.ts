@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import net from 'node:net'
 import { availableParallelism, cpus } from 'node:os'
 import { ActorSystem, type ActorSystemOptions, type StoreOptions } from '@walrus-log/actors'
+import type { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
 import { threadFlags } from '@walrus-log/actors/internal/runtime/threads/thread-flags.js'
 import {
   type AnswerMessage,
@@ -35,6 +36,7 @@ export interface NodeMachine extends Machine {
   startTier(store: string | StoreOptions): Promise<TierThread>
   /** Loads node/kafka/listener.ts, the only module that imports the Kafka package. Naming its type here would create an import cycle. */
   loadKafka(): Promise<unknown>
+  loadQueues(): Promise<{ QueueServices: typeof QueueServices }>
   /** Total busy time of this thread's event loop. */
   busyMs(): number
   /** Total idle time of all the cores that this process may use. */
@@ -146,6 +148,7 @@ export const thisMachine: NodeMachine = {
   startMaintenanceThreads,
   startTier,
   loadKafka: () => import(new URL('./node/kafka/listener.js', import.meta.url).href),
+  loadQueues: () => import('@walrus-log/actors/internal/log/queue/service/queue-services.js'),
   busyMs: () => performance.eventLoopUtilization().active,
   idleMs,
 }

@@ -339,6 +339,7 @@ export { alteredTopicConfig, alterTopic } from './log/topics/topic-alter.js'
 export {
   areJournalBatches,
   type BatchJudge,
+  describeOwner,
   findOwner,
   hasControlRecords,
   hasJournalName,

@@ -21,9 +21,10 @@ import { hostActors } from '#actors/walrus/hosting.js'
 import type { LazyWalrus } from '#actors/walrus/lazy-walrus.js'
 import { checkOpenOptions, type OpenOptions } from '#actors/walrus/open-options.js'
 import { OpenWalrus } from '#actors/walrus/open-walrus.js'
-// `walrus.entities` and `transform` import these modules on first use. Load them now, so that the imports do not wait for the real disk.
+// `walrus.entities`, `walrus.queue` and `transform` import these modules on first use. Load them now, so that the imports do not wait for the real disk.
 import '#actors/entities/open-entities.js'
 import '#actors/log/groups/each/transform-run.js'
+import '#actors/log/queue/job-queue.js'
 
 /** No batch here is larger than its lane. */
 const NO_LARGE_BATCHES = {} as LargeBatches

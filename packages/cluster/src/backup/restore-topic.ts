@@ -1,5 +1,6 @@
 import type { LogRecord, Topic, Walrus } from '@walrus-log/actors'
 import {
+  describeOwner,
   type FileSystem,
   findOwner,
   isDeepEqual,
@@ -25,8 +26,7 @@ export function requireRestorable(
 ): string | undefined {
   const owner = findOwner(fs, directory, config)
   if (owner !== undefined) {
-    const what = owner === 'journal' ? "is an actor's journal" : `holds the ${owner} of entities`
-    const message = `topic ${JSON.stringify(config.name)} ${what}, which depends on offsets and producer sequences that restore does not keep; bring back the whole backup with 'walrus cluster adopt ${logFlags(directory)}'`
+    const message = `${describeOwner(config.name, owner)}, which depends on offsets and producer sequences that restore does not keep; bring back the whole backup with 'walrus cluster adopt ${logFlags(directory)}'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
   }
   return warningOf(fs, directory, isPartial ? undefined : requireWholeBackup(fs, directory, config.name))

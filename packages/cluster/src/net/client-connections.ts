@@ -17,7 +17,7 @@ import type { Authenticator } from '../security/authenticator.js'
 import { type AdmittedConnection, GREETING_BYTES_MAX } from './access/admission.js'
 import { authenticateClient, mayKnowPartition, nameOfCaller } from './access/client-authentication.js'
 import { type AppendManyArguments, checkAppendMany, runAppendMany } from './calls/append-many.js'
-import type { FollowResult } from './calls/node-calls.js'
+import type { CallSource, FollowResult } from './calls/node-calls.js'
 import { unpackArguments } from './calls/packed-batches.js'
 import { errorForClient } from './client-errors.js'
 import { versionRefusal, WRONG_KEY } from './links.js'
@@ -50,7 +50,7 @@ export interface ClientConnectionsOptions extends Partial<ClientLimits> {
   machine: Pick<Machine, 'after' | 'nowMs' | 'soon'>
   hello: () => Hello
   /** Runs a call if the caller has the right. The name and arguments are untrusted. */
-  answer: (name: string, args: readonly unknown[], caller: Caller) => unknown
+  answer: (name: string, args: readonly unknown[], caller: Caller, source?: CallSource) => unknown
   /** Omitted if the node has no secret. */
   authenticator?: Authenticator | undefined
   /** Set on a data thread, whose port requires this key. */
@@ -129,9 +129,10 @@ const withoutAdmission = (socket: Socket): Admittance => ({
   refuse: (_reason, farewell) => void (farewell === undefined ? socket.destroy() : socket.end(farewell)),
 })
 
-class BinaryConnection {
+class BinaryConnection implements CallSource {
   /** Bytes in flight. */
   bytes = 0
+  readonly onClosed = new Set<() => void>()
   readonly #incoming: Admittance
   readonly #socket: Socket
   readonly #options: ClientConnectionsOptions & ClientLimits
@@ -265,7 +266,7 @@ class BinaryConnection {
         waitingBytes += bytes
         this.#count(bytes)
       })
-      return name === 'probe' ? null : this.#options.answer(name, unpacked, this.#caller)
+      return name === 'probe' ? null : this.#options.answer(name, unpacked, this.#caller, this)
     }
     answerCall({ run }, ['call', id, 'run', []], (answer) => {
       const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
@@ -395,6 +396,7 @@ class BinaryConnection {
     this.#isOver = true
     this.#timer.cancel()
     this.#socket.destroy()
+    for (const action of this.onClosed) action()
   }
 }
 

@@ -15,6 +15,7 @@ import { BackupApi } from './api/backup.js'
 import { ClusterAdminApi } from './api/cluster-admin.js'
 import { GroupApi } from './api/groups.js'
 import { ProduceApi } from './api/produce.js'
+import { QueueApi } from './api/queues.js'
 import { ReadApi } from './api/reads.js'
 import { ScheduleApi } from './api/schedule.js'
 import { TextApi } from './api/text.js'
@@ -114,6 +115,7 @@ export function assemble(base: NodeBase, joined: NodeEnvironment, setup: Replica
     text,
     groups,
     schedule,
+    new QueueApi({ ...api, topicAdmin, onFailed: failures.maintenanceFailed }),
     produce,
     topicAdmin,
     new BackupApi({ ...api, threads }),

@@ -2,6 +2,7 @@
 
 import { isPromise, systemErrorCode } from '@walrus-log/core'
 import { runCall } from '../net/access/authorizer.js'
+import type { CallSource } from '../net/calls/node-calls.js'
 import type { NodeMessage } from '../net/wire/messages.js'
 import type { Caller } from '../security/access.js'
 import type { ClientAppends } from './api/appends.js'
@@ -49,9 +50,9 @@ export function dispatcherOf(options: DispatcherOptions) {
     },
 
     /** Runs a call from another node or a client, if the caller has the right. */
-    answer(name: string, args: readonly unknown[], caller: Caller): unknown {
+    answer(name: string, args: readonly unknown[], caller: Caller, source?: CallSource): unknown {
       if (!raft.isStarted) throw starting(node)
-      const answer = runCall(caller, parts.methods, name, args)
+      const answer = runCall(caller, parts.methods, name, args, source)
       const [partition] = args
       if (!isPromise(answer) || typeof partition !== 'string' || !partition.includes('/')) return answer
       // A call can fail in many ways if its replica stops. Map these to errors that clients handle.

@@ -15,6 +15,7 @@ import {
   WatermarkPlaces,
 } from '@walrus-log/core'
 import type { Actors, NodeMachine } from '../machine.js'
+import type { CallSource } from '../net/calls/node-calls.js'
 import { ClientConnections } from '../net/client-connections.js'
 import type { Address } from '../net/link.js'
 import { Links } from '../net/links.js'
@@ -77,7 +78,7 @@ export class NodeBase {
         machine,
         hello: () => membership.hello(),
         authenticator: security.ports.authenticator,
-        answer: (name, args, caller) => this.#answer(name, args, caller),
+        answer: (name, args, caller, source) => this.#answer(name, args, caller, source),
         routeOf: (partition) => this.dispatcher?.hostOf(partition)?.clientRoute,
         bytesElsewhere: () => this.dispatcher?.threadBytes() ?? 0,
       })
@@ -121,9 +122,9 @@ export class NodeBase {
     })
   }
 
-  #answer(name: string, args: readonly unknown[], caller: Caller): unknown {
+  #answer(name: string, args: readonly unknown[], caller: Caller, source?: CallSource): unknown {
     if (this.dispatcher === undefined) throw starting(this.services.node)
-    return this.dispatcher.answer(name, args, caller)
+    return this.dispatcher.answer(name, args, caller, source)
   }
 
   /** Listens for other nodes, joins or founds the cluster, and starts the actor system. */

@@ -37,15 +37,15 @@ export function checkBatches(bytes: Uint8Array, offset: number): Region | undefi
 /**
  * Like `checkBatches`, for producers' batches (exactly `count`, if given), which have no offsets yet. Every record enters a partition here,
  * so record lengths are checked too. `checkBatches` must not check them: a replica has to accept whatever an earlier version's leader
- * stored.
+ * stored. `QUEUE_PRODUCER_ID` is outside the range of producers, so no client can submit a queue's entry.
  */
-export function submittedBatches(bytes: Uint8Array, count?: number): Region | undefined {
+export function submittedBatches(bytes: Uint8Array, count?: number, isEntry = false): Region | undefined {
   const region = regionOf(bytes)
   if (region === undefined) return undefined
   let found = 0
   for (let at = 0; at < bytes.length; at += batchLength(region, at), found++) {
     if (checkBatch(region, at, bytes.length - at) !== 'sound') return undefined
-    if (batchBaseOffset(region, at) !== 0 || !isBatchOfNamed(region, at)) return undefined
+    if (batchBaseOffset(region, at) !== 0 || !(isEntry || isBatchOfNamed(region, at))) return undefined
     if (!areRecordsWellFormed(region, at)) return undefined
   }
   return found === (count ?? found) ? region : undefined

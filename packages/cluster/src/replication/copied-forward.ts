@@ -5,11 +5,13 @@ import type { TopicConfig } from '@walrus-log/core'
 import { isOwnTopic } from '../metadata/own-topics.js'
 
 /**
- * Whether the topic is copied forward, as a journal is by its snapshot. With an object store, replicas also drop uploaded records, which
+ * Whether the topic is copied forward, as a journal is by its snapshot, and a queue by its service. With an object store, replicas also drop uploaded records, which
  * cannot be undone, so the leader instead delays a journal's trim until all replicas have the snapshot (`TopicAdminApi`).
  */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>
-  isOwnTopic(name) || (owner === 'journal' && !hasStore)
+  isOwnTopic(name) || (copiesForward(owner) && !hasStore)
+
+export const copiesForward = (owner: TopicConfig['owner']): boolean => owner === 'journal' || owner === 'queue'
 
 /**
  * Delays a follower's trims until it has the records that were copied forward. Those records were committed before the trim was requested,

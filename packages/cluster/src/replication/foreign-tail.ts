@@ -1,9 +1,17 @@
-import { batchBaseOffset, batchEpoch, isBatchOfNamed, isBatchThinned, type Region } from '@walrus-log/core'
+import {
+  batchBaseOffset,
+  batchEpoch,
+  batchProducerId,
+  isBatchOfNamed,
+  isBatchThinned,
+  QUEUE_PRODUCER_ID,
+  type Region,
+} from '@walrus-log/core'
 import type { LeaseChain } from './lease.js'
 
 // Earlier versions could open a stopped node's folder as a single-host log and append to it, as `walrus trim` did to `__cursors`. Such
 // batches have the next epoch, so they can be mistaken for those of a later lease. They are recognized by their producer id: a leader
-// accepts only ids in the range of named producers.
+// accepts only ids in the range of named producers, and a queue's entries.
 
 /** Batches at the end of a replica's log that were neither written by a leader nor synced by the node itself. */
 export interface ForeignTail {
@@ -19,6 +27,7 @@ export function foreignTailWith(
   mark: number,
 ): ForeignTail | undefined {
   if (mark === 0 || isBatchOfNamed(region, at) || isBatchThinned(region, at)) return undefined
+  if (batchProducerId(region, at) === QUEUE_PRODUCER_ID) return undefined
   const offset = batchBaseOffset(region, at)
   return offset < mark ? undefined : (before ?? { offset, epoch: batchEpoch(region, at) })
 }

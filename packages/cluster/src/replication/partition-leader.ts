@@ -131,17 +131,17 @@ export class PartitionLeader {
   }
 
   /** Appends, in one write, the batches that continue their producers' sequences. */
-  submit({ batches, firsts, lease = this.#lease.number }: Submission, done: Waiting['done']): void {
+  submit({ batches, firsts, lease = this.#lease.number, isEntry }: Submission, done: Waiting['done']): void {
     const { log } = this.#state
     if (!this.isOpen || lease !== this.#lease.number) return done('not-holder')
-    const region = submittedBatches(batches, firsts.length)
+    const region = submittedBatches(batches, firsts.length, isEntry)
     if (region === undefined) return done('malformed')
     // Register the submission before the write, so that `end` answers it if the write fails.
     const waiting: Waiting = { end: log.next, outcomes: [], done }
     this.#waiting.push(waiting)
     const written = log.writeTogether(() => {
       for (let at = 0, index = 0; index < firsts.length; at += batchLength(region, at), index++)
-        waiting.outcomes.push(this.#admit(region, at, firsts[index]))
+        waiting.outcomes.push(isEntry ? this.#apply(ADMIT, region, at) : this.#admit(region, at, firsts[index]))
     })
     for (const piece of written) this.#replicator.keep(piece)
     // Duplicates are already in the log, so they are committed once the log is committed up to its current end.

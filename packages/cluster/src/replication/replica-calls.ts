@@ -36,6 +36,10 @@ export interface ReplicaProtocol extends ReplicaInlet {
   status(): ReplicaStatus
   /** Resolves to true once the batch is committed, or to false if this node no longer writes under that lease. */
   append(own: OwnBatch): Promise<boolean>
+  /** Appends an entry of a queue's service. Resolves to its offset once it is committed, or to undefined like `append`. */
+  appendEntry(lease: number, batch: Uint8Array): Promise<number | undefined>
+  /** The committed offset, if this node leads under that lease. With `beyond`, waits for a record at that offset, without a time limit. */
+  leaseEnd(lease: number, beyond: number | null): Promise<number | undefined>
   /** Opens a named producer, and fences its older epochs under this and all later leases. */
   openProducer(producer: number, epochMin: number, isResumed?: boolean): Promise<ProducerOpenResult>
   /** Where the log begins and ends, if this node holds the lease. See `WaitingCalls.ends`. */

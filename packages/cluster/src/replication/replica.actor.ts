@@ -312,6 +312,16 @@ function runReplica(
     },
     writtenPlace: () => log.openPlace(log.next),
     append: async (own) => !isPaused && (await calls.append(own)) === undefined,
+    async appendEntry(lease, batch) {
+      const outcome = isPaused ? undefined : await calls.submit({ batch, lease, isEntry: true })
+      // The replica's own sync may have committed the entry, so run a turn to wake waiting readers.
+      turnSoon()
+      return typeof outcome === 'number' ? outcome : undefined
+    },
+    async leaseEnd(lease, beyond) {
+      const ends = await calls.ends(beyond, Number.POSITIVE_INFINITY)
+      return !isOver && partition.lease?.number === lease ? ends?.next : undefined
+    },
     openProducer: async (producer, epochMin, isResumed) =>
       isPaused
         ? { refused: 'not-holder', epoch: 0, lastSequence: -1 }

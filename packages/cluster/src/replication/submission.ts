@@ -6,6 +6,8 @@ export interface Submission {
   firsts: readonly boolean[]
   /** If set, the batches are accepted only under this lease. */
   lease?: number | undefined
+  /** Set if the one batch is an entry of a queue's service. Only the leader's own node may set it. */
+  isEntry?: boolean | undefined
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Machine } from '../machine.js'
 import { encodeFence, fenceOf } from './producer-ids.js'
 import type { Replica } from './replica.js'
-import type { Submission, SubmissionRefusal } from './submission.js'
+import type { BatchOutcome, Submission, SubmissionRefusal } from './submission.js'
 
 /** The result of opening a named producer. `epoch` is newer than any epoch that the producer had before in this partition. */
 export interface ProducerOpenResult {
@@ -22,7 +22,7 @@ export interface LogEnds {
 const FOLLOW_MS = 5000
 
 /** A batch that the replica's own node appends. */
-export interface OwnBatch extends Pick<Submission, 'lease'> {
+export interface OwnBatch extends Pick<Submission, 'lease' | 'isEntry'> {
   batch: Uint8Array
 }
 
@@ -37,7 +37,7 @@ export class WaitingCalls {
   readonly #partition: Replica
   readonly #machine: Pick<Machine, 'nowMs' | 'dateMs'>
   readonly #turnLater: () => void
-  readonly #appends = new Set<(refused?: SubmissionRefusal) => void>()
+  readonly #appends = new Set<(refused: SubmissionRefusal) => void>()
   #readers: WaitingReader[] = []
   #isOver = false
 
@@ -48,15 +48,21 @@ export class WaitingCalls {
   }
 
   /** Resolves when the batch is committed, or refused. */
-  append({ batch, lease }: OwnBatch): Promise<SubmissionRefusal | undefined> {
+  async append(own: OwnBatch): Promise<SubmissionRefusal | undefined> {
+    const outcome = await this.submit(own)
+    return typeof outcome === 'string' ? outcome : undefined
+  }
+
+  /** Like `append`, but resolves to the batch's offset. */
+  submit({ batch, lease, isEntry }: OwnBatch): Promise<BatchOutcome | SubmissionRefusal> {
     if (this.#isOver) return Promise.resolve('not-holder')
     this.#turnLater()
     return new Promise((resolve) => {
       this.#appends.add(resolve)
-      this.#partition.submit({ batches: batch, firsts: [false], lease }, (settled) => {
+      this.#partition.submit({ batches: batch, firsts: [false], lease, isEntry }, (settled) => {
         const [outcome] = typeof settled === 'string' ? [settled] : settled
         this.#appends.delete(resolve)
-        resolve(typeof outcome === 'string' ? outcome : undefined)
+        resolve(outcome)
       })
     })
   }
@@ -77,11 +83,11 @@ export class WaitingCalls {
     return { refused: await this.append({ batch }), epoch, lastSequence, isFull: producers.isFullOfNames }
   }
 
-  /** With `beyond`, waits up to `FOLLOW_MS` for a record at that offset. Resolves to undefined if this node does not hold the lease. */
-  async ends(beyond: number | null): Promise<LogEnds | undefined> {
+  /** With `beyond`, waits up to `waitMs` for a record at that offset. Resolves to undefined if this node does not hold the lease. */
+  async ends(beyond: number | null, waitMs = FOLLOW_MS): Promise<LogEnds | undefined> {
     const partition = this.#partition
     if (beyond !== null && !this.#isOver && partition.isLeader && partition.committed <= beyond) {
-      const untilMs = this.#machine.nowMs() + FOLLOW_MS
+      const untilMs = this.#machine.nowMs() + waitMs
       await new Promise<void>((resolve) => this.#readers.push({ beyond, untilMs, resolve }))
     }
     return partition.isLeader

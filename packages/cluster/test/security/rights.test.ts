@@ -5,7 +5,7 @@ import { GroupCoordinator } from '#cluster/groups/coordinator.js'
 import { thisMachine } from '#cluster/machine.js'
 import { Catalog, nodeKey } from '#cluster/metadata/catalog.js'
 import { authorize, runCall } from '#cluster/net/access/authorizer.js'
-import { RIGHTS_TABLE } from '#cluster/net/access/rights-table.js'
+import { QUEUE_RIGHTS, RIGHTS_TABLE } from '#cluster/net/access/rights-table.js'
 import { ProduceApi } from '#cluster/node/api/produce.js'
 import { TextApi } from '#cluster/node/api/text.js'
 import { knownOwner } from '#cluster/node/topic-owners.js'
@@ -32,9 +32,12 @@ describe('authorization', () => {
 
   test('each call requires its documented right', () => {
     const byNeed: Record<string, string> = {}
-    for (const [name, { needs }] of Object.entries(RIGHTS_TABLE))
+    for (const [name, line] of Object.entries(RIGHTS_TABLE)) {
+      const needs = typeof line.needs === 'string' ? line.needs : 'depends'
       byNeed[needs] = `${byNeed[needs] ?? ''} ${name}`.trim()
+    }
     expect(byNeed).toEqual({
+      depends: 'queue',
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave answerQuestion transact',
       describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule scheduleJobs PUT',
@@ -47,6 +50,24 @@ describe('authorization', () => {
       secret: 'createToken listTokens grantRights revokeToken secure',
       node: 'join places propose readIndex changeMembers copyStatus kafkaOffsets kafkaStage copyHere take scheduleHere scheduleJobsHere scheduledCountHere scheduledRecordsHere rewindGroups security refreshTokens',
     })
+  })
+
+  test('each request of a queue requires its documented right', async () => {
+    const allowed = async (rights: Parameters<typeof tokenWith>[0]): Promise<string> => {
+      const ops = Object.keys(QUEUE_RIGHTS)
+      const asked = ops.map((op) => tried(tokenWith(rights), 'queue', { op, topic: 'jobs', createdMs: 1 }))
+      const outcomes = await Promise.all(asked)
+      return ops.filter((_, at) => outcomes[at] !== 'FORBIDDEN').join(' ')
+    }
+    expect(await allowed({ produce: ['jobs'] })).toBe('settings areNew cancel')
+    expect(await allowed({ consume: ['jobs'] })).toBe(
+      'settings take report wake beat withdraw leave get result forget counts status list',
+    )
+    expect(await allowed({ admin: ['jobs'] })).toBe(Object.keys(QUEUE_RIGHTS).join(' '))
+    expect(await allowed({ admin: ['other'], group: ['*'], operate: true })).toBe('')
+    expect(await tried(tokenWith({}), 'queue', { op: 'constructor', topic: 'jobs', createdMs: 1 })).toBe('FORBIDDEN')
+    expect(await tried(ALL, 'queue', { op: 'get', topic: '__cursors', createdMs: 1 })).toBe('FORBIDDEN')
+    expect(await tried(ALL, 'queue', null)).toBe('INVALID_ARGUMENT')
   })
 
   test('clients cannot make node-only calls, and managing tokens requires the secret', async () => {

@@ -1,4 +1,5 @@
 import { type ActorRef, TestSystem } from '@walrus-log/actors'
+import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
 import { answerCall, type FileSystem, type OpenFile } from '@walrus-log/core'
 import { raftPeerOn } from '#cluster/controller/raft.actor.js'
 import { type Actors, type NodeMachine, pause, type TierThread } from '#cluster/machine.js'
@@ -131,6 +132,7 @@ export class Program implements Owner {
       startActors: async (options) => this.#startActors(options),
       startTier: async (store) => this.#options.startTier!(this.machine, String(store)),
       loadKafka: async () => kafkaListener,
+      loadQueues: async () => ({ QueueServices }),
       startMaintenanceThreads: async () => ({
         run: ({ call, stop }) =>
           new Promise((resolve) => {

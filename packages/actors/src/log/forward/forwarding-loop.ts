@@ -125,7 +125,7 @@ export class ForwardingLoop {
     this.#losses = new LossWatch(memory, options.destination, (slot) => this.#lost(slot))
     this.#denials = new SharedDenials(memory)
     this.#blocked = new BlockedThreads(memory.words, machine)
-    this.#workers = new WorkerRelay(memory.words, machine, (request) => options.destination.queue!(request))
+    this.#workers = new WorkerRelay(memory.words, machine, (request) => options.destination.queue(request))
     this.#ready = new ReadyBits(memory, writer)
     this.#attention = new SlotBits(memory.words, at + WRITER_ATTENTION_AT)
     this.#bell = new EventedDoorbell(memory.words, at + WRITER_DOORBELL_AT, machine.waitWhile)

@@ -255,7 +255,7 @@ export interface Destination {
   /** Lists the pending scheduled records of a topic. */
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
   /** Passes a request to its queue's service, and repeats it after a failover. See `isQueuePoll` and `isQueueChange`. */
-  queue?(request: QueueRequest): Promise<unknown>
+  queue(request: QueueRequest): Promise<unknown>
   /** Commits a transaction. */
   transact(request: TransactionRequest, beforeSend?: BeforeSend): Promise<TransactionReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */

@@ -11,7 +11,7 @@ import {
   requireGroupRight,
   requireTopicRight,
 } from '../../security/rights.js'
-import { methodOf, type NodeMethods } from '../calls/node-calls.js'
+import { type CallSource, methodOf, type NodeMethods } from '../calls/node-calls.js'
 import { checkCommits } from './commits.js'
 import { checkMessages } from './inbox-messages.js'
 import { type RequiredRight, RIGHTS_TABLE, type RightsRule, type TextOperation } from './rights-table.js'
@@ -26,12 +26,14 @@ export function runCall(
   methods: Partial<NodeMethods>,
   name: string,
   args: readonly unknown[],
+  source?: CallSource,
 ): unknown {
   const line = LINES.get(name)
   if (caller.kind === 'node' || line === undefined) return methodOf(methods, name, args)(...args)
   if (!('topic' in line)) requireNeed(caller, line.needs, name)
   const method = methodOf(methods, name, args)
   if ('topic' in line) requireOnTopic(caller, line, name, args)
+  if (name === 'queue') return method(...args, source)
   const answer = line.takesCaller ? method(...args, caller) : method(...args)
   const filter = 'topic' in line ? undefined : line.filter
   if (filter === undefined || caller.kind !== 'token') return answer
@@ -70,7 +72,13 @@ function requireOnTopic(
     checkMessages(caller, type, onCursors.commit(args))
     return
   }
-  requireTopicRight(caller, line.needs, topic, '', line.owner?.(args))
+  requireTopicRight(
+    caller,
+    typeof line.needs === 'string' ? line.needs : line.needs(args),
+    topic,
+    '',
+    line.owner?.(args),
+  )
   if (line.group !== undefined) requireGroupRight(caller, line.group(args))
 }
 

@@ -1,5 +1,6 @@
 // The right that each call, text request and HTTP page needs. A missing entry is a compile error. `authorizer.ts` applies the table.
 
+import type { QueueOp } from '@walrus-log/actors/internal/log/shared/queue.js'
 import { CURSOR_TOPIC, type TopicOwner } from '@walrus-log/core'
 import type { Rights } from '../../security/access.js'
 import {
@@ -20,7 +21,7 @@ export type TextOperation = 'REGISTER' | 'PUT' | 'GET' | 'FETCH' | 'STATE' | 'ME
 export type RequiredRight = ClusterRight | 'any' | 'group' | 'secret' | 'node'
 
 interface TopicLine<Args> {
-  needs: TopicRight
+  needs: TopicRight | ((args: Args) => TopicRight)
   topic: (args: Args) => string
   /** The topic's owner, so that a refusal can suggest the right for the whole entity type. */
   owner?: (args: Args) => TopicOwner | null | undefined
@@ -45,6 +46,27 @@ type Table = {
 const topic = (args: readonly [string, ...unknown[]]): string => args[0]
 const partition = (args: readonly [string, ...unknown[]]): string => topicOfPartition(args[0])
 const sees = (rights: Rights, name: string): boolean => hasTopicRight(rights, 'describe', name)
+
+export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
+  settings: 'describe',
+  areNew: 'produce',
+  cancel: 'produce',
+  take: 'consume',
+  report: 'consume',
+  wake: 'consume',
+  beat: 'consume',
+  withdraw: 'consume',
+  leave: 'consume',
+  get: 'consume',
+  result: 'consume',
+  forget: 'consume',
+  counts: 'consume',
+  status: 'consume',
+  list: 'consume',
+  configure: 'admin',
+  retry: 'admin',
+  clear: 'admin',
+}
 
 export const RIGHTS_TABLE: Table = {
   probe: { needs: 'any' },
@@ -110,6 +132,12 @@ export const RIGHTS_TABLE: Table = {
   // Names several topics, so `requireTransactionRights` checks it.
   transact: { needs: 'any', takesCaller: true },
   shortenCursors: { needs: 'group' },
+
+  // The service refuses an unknown request.
+  queue: {
+    needs: ([{ op }]) => (Object.hasOwn(QUEUE_RIGHTS, op) ? QUEUE_RIGHTS[op] : 'describe'),
+    topic: ([request]) => request.topic,
+  },
 
   trim: { needs: 'admin', topic: partition },
   trimAs: { needs: 'admin', topic: partition },

@@ -1,4 +1,5 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
 import type {
   PendingQuery,
   PendingReply,
@@ -149,6 +150,8 @@ export interface NodeCalls {
   ends(partition: string, beyond: number | null): LogEnds
   /** `ends` and `read` in one call, for a reader at the end of the partition. */
   follow(partition: string, from: number, bytesMax: number): FollowResult
+  /** Passes a request to the service of a queue. Idempotent. See `QueueCalls`. */
+  queue(request: QueueRequest): unknown
 
   // Sent by a backup.
   /** Sent to any node. Delays appends, `GET`s and trims for `ms`. Pass 0 to release the hold with that id. See `WriteHold`. */
@@ -244,6 +247,21 @@ export interface Leadership {
 /** The maximum number of partitions in one call of `leaders`. */
 export const LEADERS_MAX = 4096
 
+/** The longest wait of a worker's `take` or `beat`. It is long, because a thousand idle queues must cost nothing. */
+export const QUEUE_POLL_MS = 120_000
+
+/** How long a node may hold the call before its time limit begins. */
+export function waitMsOf(name: keyof NodeCalls, args: readonly unknown[]): number {
+  const op = name === 'queue' && (args[0] as QueueRequest).op
+  return op === 'take' || op === 'beat' ? QUEUE_POLL_MS : 0
+}
+
+/** The client's connection on which a call has arrived. */
+export interface CallSource {
+  /** Each is called when the connection ends. */
+  readonly onClosed: Set<() => void>
+}
+
 /** A node and its client address. */
 export interface KnownNode extends Address {
   id: number
@@ -259,7 +277,9 @@ export type NodeMethods = {
   [Name in Exclude<keyof NodeCalls, 'probe' | 'appendMany'>]: (
     ...args: Name extends CallWithCaller
       ? [...Parameters<NodeCalls[Name]>, caller?: Caller]
-      : Parameters<NodeCalls[Name]>
+      : Name extends 'queue'
+        ? [...Parameters<NodeCalls[Name]>, source?: CallSource]
+        : Parameters<NodeCalls[Name]>
   ) => ReturnType<NodeCalls[Name]> | Promise<ReturnType<NodeCalls[Name]>>
 }
 
@@ -512,6 +532,8 @@ const ARGUMENT_SCHEMAS: { [Name in keyof NodeMethods]: z.ZodType } = {
   resumeProducer: z.tuple([z.string(), count, count]),
   ends: z.tuple([z.string(), z.union([count, z.null()])]),
   follow: z.tuple([z.string(), count, count]),
+  // The service checks the other fields.
+  queue: z.tuple([z.object({ op: z.string(), topic: z.string(), createdMs: count })]),
   holdWrites: z.tuple([count, count.max(60_000)]),
   producersAt: z.tuple([z.string(), count]),
   purged: z.tuple([z.string()]),

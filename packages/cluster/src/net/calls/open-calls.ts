@@ -3,7 +3,7 @@ import type { Machine } from '../../machine.js'
 import type { Link } from '../link.js'
 import { REPORT_MS } from '../wire/inflow.js'
 import type { ProgressReceipt } from '../wire/messages.js'
-import type { NodeCalls } from './node-calls.js'
+import { type NodeCalls, waitMsOf } from './node-calls.js'
 import { packArguments } from './packed-batches.js'
 import { RunningLimit } from './running-limit.js'
 
@@ -62,10 +62,11 @@ export class OpenCalls {
     { timeoutMs, isLoad, onProgress, onParts }: CallOptions,
   ): Promise<unknown> {
     const askedMs = this.#machine.nowMs()
-    const limit = new RunningLimit(this.#machine, timeoutMs, () => {
+    const onExpired = (): void => {
       this.#calls.rejectAll(noAnswerError(`no answer within ${timeoutMs} ms`), (other) => other === open)
       if (isLoad) this.#link.resetUnlessMoving()
-    })
+    }
+    const limit = new RunningLimit(this.#machine, timeoutMs, onExpired, waitMsOf(name, args))
     const open: OpenCall = { id: 0, askedMs, endBytes: 0, busyMs: askedMs, limit, onProgress, onParts }
     try {
       const answer = await this.#calls.ask(

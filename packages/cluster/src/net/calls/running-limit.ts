@@ -8,11 +8,18 @@ export class RunningLimit implements Timer {
   readonly #onExpired: () => void
   #timer: Timer
 
-  constructor(machine: Pick<Machine, 'nowMs' | 'after'>, limitMs: number, onExpired: () => void) {
+  /** The limit begins after `waitMs`, for which a long poll may wait. That saves its checks. */
+  constructor(machine: Pick<Machine, 'nowMs' | 'after'>, limitMs: number, onExpired: () => void, waitMs = 0) {
     const nowMs = machine.nowMs()
     this.#machine = machine
     this.#limit = new TimeLimit(limitMs, nowMs)
     this.#onExpired = onExpired
+    this.#timer = waitMs === 0 ? this.#checkLater(nowMs) : machine.after(waitMs, () => this.#restart())
+  }
+
+  #restart(): void {
+    const nowMs = this.#machine.nowMs()
+    this.#limit.restart(nowMs)
     this.#timer = this.#checkLater(nowMs)
   }
 

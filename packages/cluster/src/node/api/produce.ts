@@ -128,9 +128,15 @@ export class ProduceApi implements Part {
 
   async #openTopic(name: string, request: TopicRequest, caller: Caller, create = true): Promise<TopicConfig> {
     checkName('topic', name)
-    const { topics, owners, majority } = this.#options
+    const { catalog, topics, owners, majority } = this.#options
     if (!create) await topics.require(name, majority.signal)
     if (isOwnTopic(name)) return topics.open(name, checkOwnTopicRequest(name, request), majority.signal)
+    if (request.owner === 'queue' && !catalog.features.has('queues')) {
+      // The queue may exist, and this node may not have heard of it yet.
+      await topics.refresh(majority.signal)
+      if (!catalog.features.has('queues')) requireEffectRight(caller, name, { does: 'create' })
+      await useFeature(this.#options, 'queues')
+    }
     const mayMark = caller.kind === 'token' && request.owner != null
     if (mayMark || dependsOnOwner(request)) await topics.refresh(majority.signal)
     const found = mayMark || dependsOnOwner(request) ? await owners.find(name) : undefined

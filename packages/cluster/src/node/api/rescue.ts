@@ -12,7 +12,7 @@ import {
   trimmedKey,
 } from '../../metadata/catalog.js'
 import type { NodeCalls, RescueResult } from '../../net/calls/node-calls.js'
-import { isCopiedForward } from '../../replication/copied-forward.js'
+import { copiesForward, isCopiedForward } from '../../replication/copied-forward.js'
 import { isMajoritySilent } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { PartDependencies } from '../part.js'
@@ -63,8 +63,8 @@ export async function rescue(
   const trimmedBefore = catalog.trimmed(partition)
   const canTakeBack = isCopied && !isHolding && keptFrom !== null && outdated.length === 0
   const trimmed = canTakeBack ? Math.min(keptFrom, trimmedBefore) : trimmedBefore
-  // With a store, a journal is trimmed only once all replicas have its snapshot. But the chosen replica may have lost its files since.
-  const mayLackSnapshot = config.owner === 'journal' && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
+  // With a store, a journal or queue is trimmed only once all replicas have the copies. But the chosen replica may have lost its files since.
+  const mayLackSnapshot = copiesForward(config.owner) && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
   const mayLoseOlder =
     !isHolding && (isCopied ? trimmed > (isComplete ? keptFrom! : 0) : trimmed > 0 && mayLackSnapshot)
   // Trimmed and uploaded records are not lost, and their offsets are not reused.

@@ -20,7 +20,7 @@ import type { WriteHold } from '../../backup/write-hold.js'
 import { pause } from '../../machine.js'
 import { partitionOf } from '../../metadata/catalog.js'
 import type { TrimInitiator } from '../../net/calls/node-calls.js'
-import { DelayedTrim } from '../../replication/copied-forward.js'
+import { copiesForward, DelayedTrim } from '../../replication/copied-forward.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { LogEnds } from '../../replication/waiting-calls.js'
 import type { Part, PartDependencies } from '../part.js'
@@ -96,16 +96,32 @@ export class TopicAdminApi implements Part {
   }
 
   async #trim(partition: string, before: number, by: TrimInitiator | undefined): Promise<LogEnds> {
+    const { topics, catalog, majority } = this.#options
+    await topics.refresh(majority.signal)
+    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(partitionOf(partition).topic, before, by)
+    return this.#trimChecked(partition, before, by, await this.#leaderStatus(partition))
+  }
+
+  /** For a queue's service, which trims only under its own lease. While a replica lags, it may trim less, or nothing. */
+  async trimQueue(partition: string, lease: number, before: number): Promise<void> {
+    const status = await this.#leaderStatus(partition)
+    if (status.lease !== lease) throw refusal(partition, 'not-holder')
+    await this.#trimChecked(partition, before, 'service', status)
+  }
+
+  async #trimChecked(
+    partition: string,
+    before: number,
+    by: TrimInitiator | 'service' | undefined,
+    status: ReplicaStatus,
+  ): Promise<LogEnds> {
     const { topics, catalog, majority, tier } = this.#options
     const { topic } = partitionOf(partition)
-    await topics.refresh(majority.signal)
-    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(topic, before, by)
-    const status = await this.#leaderStatus(partition)
     const { lease, first, committed } = tier?.status(partition, status) ?? status
-    const mustWait = catalog.store !== undefined && catalog.configOf(topic)?.owner === 'journal' && before > first
+    const mustWait = catalog.store !== undefined && copiesForward(catalog.configOf(topic)?.owner) && before > first
     const safe = mustWait ? await this.#safeTrimOfJournal(partition, lease, before, status.acknowledged) : before
     // The owner trims again after its next snapshot, so a partial trim is useful. For other callers, the trim is all or nothing.
-    if (safe < before && (by !== 'owner' || safe <= first)) throw replicaBehind(partition)
+    if (safe < before && by !== 'service' && (by !== 'owner' || safe <= first)) throw replicaBehind(partition)
     const isDone = await topics.trim(partition, lease, Math.min(safe, committed), majority.signal)
     if (!isDone) throw refusal(partition, 'not-holder')
     return { first: Math.min(Math.max(first, catalog.trimmed(partition)), committed), next: committed }
@@ -165,8 +181,8 @@ export class TopicAdminApi implements Part {
     const known = owners.known(topic)
     // An older client is assumed to be the owner, unless the topic is marked as a journal or a state topic. Only newer owners mark topics.
     const mayBeOwner = by === 'owner' || (by === undefined && (isUnmarked || known === 'answers' || known === 'inbox'))
-    // Owners never trim a state topic.
-    if (mayBeOwner && known !== 'states') return
+    // Owners never trim a state topic, and a queue's service is no client.
+    if (mayBeOwner && known !== 'states' && known !== 'queue') return
     const owner = await owners.find(topic)
     if (owner === undefined || (owner === 'journal' && (await owners.hasSnapshotFrom(topic, before)))) return
     throw ownedTopicError(topic, owner, 'this trim')

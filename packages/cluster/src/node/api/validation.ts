@@ -69,7 +69,7 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: false })
 export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): void {
   const codec = catalog.topics.get(topic)?.settings?.codec
   if (codec !== 'json' && codec !== 'msgpack') return
-  if (codec === 'msgpack') requireUnowned(catalog, topic, 'a PUT')
+  if (codec === 'msgpack') requireAppendable(catalog, topic, 'a PUT')
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
   try {
     if (codec === 'json') JSON.parse(bytes.toString())
@@ -79,6 +79,10 @@ export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): 
     const message = `topic ${topic} has codec '${codec}', and the payload cannot be decoded with it; ${remedy}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value', cause })
   }
+}
+
+export function requireAppendable(catalog: Catalog, topic: string, what: string): void {
+  if (knownOwner(catalog, topic) !== 'queue') requireUnowned(catalog, topic, what)
 }
 
 export function requireUnowned(catalog: Catalog, topic: string, what: string): void {

@@ -23,7 +23,7 @@ import {
 import { pause } from '../../machine.js'
 import { type Lease, partitionOf } from '../../metadata/catalog.js'
 import type { LeaderEnds } from '../../replication/replica-calls.js'
-import { requireUnowned } from '../api/validation.js'
+import { requireAppendable } from '../api/validation.js'
 import { topicDeletedError } from '../topics.js'
 import { failureOf } from './failures.js'
 import type { KafkaNode } from './kafka-node.js'
@@ -194,7 +194,7 @@ export class LedPartition implements BackendPartition {
     const { catalog } = this.#node
     if (catalog.isDeleted(this.#key)) throw failureOf(topicDeletedError(this.#key))
     try {
-      requireUnowned(catalog, partitionOf(this.#key).topic, 'a Kafka producer')
+      requireAppendable(catalog, partitionOf(this.#key).topic, 'a Kafka producer')
     } catch (error) {
       throw new BackendError('owned-topic', (error as Error).message)
     }

@@ -1,0 +1,173 @@
+// Answers the requests of queues, and runs the service of each queue that this node leads. See actors/log/queue/README.md.
+
+import type { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
+import { QUEUE_TICK_MS, type QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
+import type { ScheduleTarget } from '@walrus-log/actors/internal/log/shared/schedule.js'
+import { systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
+import { partitionKey } from '../../metadata/catalog.js'
+import { type CallSource, QUEUE_POLL_MS } from '../../net/calls/node-calls.js'
+import { BEAT_MS } from '../options.js'
+import type { Part, PartDependencies } from '../part.js'
+import { topicDeletedError } from '../topics.js'
+import { refusal } from './appends.js'
+import { type QueueLease, type QueueLogOptions, ReplicatedQueueLog } from './queue-log.js'
+
+export interface QueueApiOptions extends QueueLogOptions, PartDependencies<'majority'> {
+  onFailed: (partition: string, message: string) => void
+}
+
+/**
+ * How many checks a worker has to find the new leader. Its client drops a silent node after 4.5 s, and a node that is cut off from the others
+ * drops its callers after `UNCONFIRMED_BEATS`. A lookup at another failed node can double that.
+ */
+const CLAIM_TICKS = 12
+/** A node stops serving its queues if it cannot refresh its metadata for this long. An election of a Raft leader usually takes less. */
+const UNCONFIRMED_BEATS = Math.ceil(6000 / BEAT_MS)
+/** Errors that a failover or a deleted topic can cause. */
+const EXPECTED = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|UNKNOWN_TOPIC)$/
+
+interface LedQueue extends QueueLease {
+  readonly target: ScheduleTarget
+  readonly services: QueueServices
+  readonly stop: AbortController
+}
+
+/**
+ * A service starts with a queue's first request, lasts for one lease, and writes only under that lease.
+ *
+ * Invariant: an answer is sent only if the lease was still the newest at some time after the request arrived. Either an entry that was submitted
+ * later has been committed, or a refresh of the metadata shows it. `needsNewestLease` names the exceptions.
+ */
+export class QueueApi implements Part {
+  readonly methods = { queue: (request: QueueRequest, source?: CallSource) => this.#answer(request, source) }
+  readonly #options: QueueApiOptions
+  /** By partition. */
+  readonly #queues = new Map<string, LedQueue>()
+  #Services: typeof QueueServices | undefined
+  /** For how many ticks the last refresh has been waiting. */
+  #unconfirmedBeats = 0
+  #isClosed = false
+
+  constructor(options: QueueApiOptions) {
+    this.#options = options
+  }
+
+  async #answer(request: QueueRequest, source: CallSource | undefined): Promise<unknown> {
+    const { machine, catalog, topics, majority } = this.#options
+    this.#Services ??= (await machine.loadQueues()).QueueServices
+    // This node may not have heard of the topic yet.
+    if (catalog.topics.get(request.topic)?.createdMs !== request.createdMs) await topics.refresh(majority.signal)
+    const queue = this.#queueOf(request)
+    const { services, signal, submitted } = queue
+    const endPolls =
+      request.op === 'take' || request.op === 'beat' ? () => services.endPolls(request, request.worker) : undefined
+    try {
+      const answered = services.handle(request)
+      if (endPolls !== undefined) source?.onClosed.add(endPolls)
+      const answer = await answered
+      if (queue.committed <= submitted && needsNewestLease(request, answer))
+        await unlessAborted(signal, topics.refresh())
+      signal.throwIfAborted()
+      return answer
+    } catch (error) {
+      throw signal.aborted ? signal.reason : error
+    } finally {
+      if (endPolls !== undefined) source?.onClosed.delete(endPolls)
+    }
+  }
+
+  #queueOf({ topic, createdMs }: ScheduleTarget): LedQueue {
+    const { machine, catalog, onFailed } = this.#options
+    const obstacle = this.#obstacleOf({ topic, createdMs })
+    if (obstacle !== undefined) throw obstacle
+    const partition = catalog.keyOf(topic, 0)
+    const known = this.#queues.get(partition)
+    if (known !== undefined) return known
+    const stop = new AbortController()
+    const services = new this.#Services!({
+      clock: machine,
+      openLog: () => ReplicatedQueueLog.open(this.#options, queue),
+      isGone: () => false,
+      tickMs: QUEUE_TICK_MS,
+      claimTicks: CLAIM_TICKS,
+      pollMs: QUEUE_POLL_MS,
+      onFailed(what, error) {
+        if (!EXPECTED.test(systemErrorCode(error))) onFailed(partition, `${what} has failed: ${error.message}`)
+      },
+      sooner: machine.sooner?.bind(machine),
+    })
+    const { number } = catalog.chains.get(partition)!.at(-1)!
+    const lease = { partition, number, signal: stop.signal, submitted: 0, committed: 0 }
+    const queue: LedQueue = { ...lease, target: { topic, createdMs }, services, stop }
+    this.#queues.set(partition, queue)
+    return queue
+  }
+
+  /** Returns an error unless this node may serve the queue now. With `number`, it must do so under that lease. */
+  #obstacleOf({ topic, createdMs }: ScheduleTarget, number?: number): Error | undefined {
+    const { node, generation, catalog, majority } = this.#options
+    const entry = catalog.topics.get(topic)
+    if (entry?.createdMs !== createdMs) return topicDeletedError(partitionKey(topic, 0))
+    if (entry.settings?.owner !== 'queue')
+      return new WalrusError('TOPIC_MISMATCH', `topic ${topic} is not a queue; open it with walrus.topic`)
+    if (majority.isMissing) return majority.signal.reason
+    const partition = catalog.keyOf(topic, 0)
+    const lease = catalog.chains.get(partition)?.at(-1)
+    const isHeld =
+      lease?.holder === node && lease.generation === generation && lease.number === (number ?? lease.number)
+    if (isHeld && !this.#isClosed && this.#unconfirmedBeats <= UNCONFIRMED_BEATS) return undefined
+    return refusal(partition, 'not-holder')
+  }
+
+  /** The callers get the obstacle, and look for the leader again. */
+  #maybeStop(queue: LedQueue): void {
+    const obstacle = this.#obstacleOf(queue.target, queue.number)
+    if (obstacle === undefined) return
+    this.#queues.delete(queue.partition)
+    queue.stop.abort(obstacle)
+    void queue.services.close()
+  }
+
+  #checkAll(): void {
+    for (const queue of this.#queues.values()) this.#maybeStop(queue)
+  }
+
+  changed(keys: readonly string[]): void {
+    if (keys.some((key) => key.startsWith('topic/'))) this.#checkAll()
+  }
+
+  dropDeleted(): void {
+    this.#checkAll()
+  }
+
+  leased(partition: string): void {
+    const queue = this.#queues.get(partition)
+    if (queue !== undefined) this.#maybeStop(queue)
+  }
+
+  /** Workers may wait here for minutes, so the node must notice by itself that it no longer hears of new leases. */
+  tick(): void {
+    const { topics, majority } = this.#options
+    if (this.#queues.size === 0 && this.#unconfirmedBeats === 0) return
+    if (this.#unconfirmedBeats++ === 0) {
+      const onRefreshed = (): void => {
+        this.#unconfirmedBeats = 0
+      }
+      // This rejects only when the node closes.
+      topics.refresh().then(onRefreshed, () => {})
+    }
+    if (majority.isMissing || this.#unconfirmedBeats > UNCONFIRMED_BEATS) this.#checkAll()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#checkAll()
+  }
+}
+
+/**
+ * A heartbeat's answer must not wait, because the service counts the time until the next one. Whether a record became a job follows from the
+ * committed log alone.
+ */
+const needsNewestLease = ({ op }: QueueRequest, answer: unknown): boolean =>
+  op === 'areNew' ? (answer as unknown[]).includes(null) : op !== 'beat'
