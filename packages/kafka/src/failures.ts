@@ -70,5 +70,5 @@ export function asBackendError(error: unknown): unknown {
 export const undeletable = (topic: string): BackendError =>
   new BackendError(
     'owned-topic',
-    `topic ${topic} holds the state of a journaled actor or of entities; to destroy that, use 'walrus topic delete ${topic}'`,
+    `topic ${topic} holds the state of a queue, a journaled actor or entities; to destroy that, use 'walrus topic delete ${topic}'`,
   )

@@ -143,6 +143,10 @@ export async function createPartitions(
         throw new AdminRefusal(ErrorCode.INVALID_PARTITIONS, message)
       }
       // Avoid INVALID_PARTITIONS here, because frameworks interpret it as "the topic already has enough partitions".
+      if (config.owner === 'queue') {
+        const message = `topic ${quoted(name)} is a queue, which has one partition; start more workers instead`
+        throw new AdminRefusal(ErrorCode.POLICY_VIOLATION, message)
+      }
       if (config.cleanup === 'compact' || config.owner) {
         const reason = config.owner ? 'belongs to a journal or to entities' : 'is compacted'
         const message = `topic ${quoted(name)} ${reason}, so its keys must stay in their partitions; use a new topic with more partitions`

@@ -6,6 +6,7 @@ import {
   kafkaEpoch,
   kafkaSequenceAfter,
   leaderEpochOfOffset,
+  refusesAppends,
 } from '@walrus-log/core'
 import {
   BackendError,
@@ -79,6 +80,8 @@ export class EmbeddedPartition implements BackendPartition {
 
   async trim(before: number): Promise<number> {
     this.#requireUnowned()
+    if (this.#log.topics.get(this.#topic)?.owner === 'queue')
+      throw new BackendError('owned-topic', `topic ${this.#topic} is a queue, which trims itself; clear its jobs`)
     return this.#log.trim(this.#topic, this.#raw, before).catch(this.#rethrow)
   }
 
@@ -99,7 +102,7 @@ export class EmbeddedPartition implements BackendPartition {
 
   #requireUnowned(): void {
     const owner = this.#log.topics.get(this.#topic)?.owner
-    if (owner === undefined) return
+    if (!refusesAppends(owner)) return
     const user = owner === 'journal' ? "an actor's journal" : 'entities'
     throw new BackendError(
       'owned-topic',

@@ -2,6 +2,7 @@ import {
   isError,
   isWalrusError,
   type PoolUsage,
+  refusesAppends,
   SEGMENT_BYTES_DEFAULT,
   type TopicConfig,
   type TopicRequest,
@@ -79,9 +80,9 @@ export class TopicFeed implements TopicFeedCalls {
     if (this.#followers === 0) return place
     const { config, partitions } = place
     const before = this.#posted.get(place)
-    if (before?.config === config && (before.recoversProducers || before.owner !== undefined)) return place
+    if (before?.config === config && (before.recoversProducers || refusesAppends(before.owner))) return place
     const owner = await this.#host.pool.store.ownerOf(config).catch(() => config.owner ?? undefined)
-    const recoversProducers = before?.recoversProducers || (owner === undefined && (await this.#register(place)))
+    const recoversProducers = before?.recoversProducers || (!refusesAppends(owner) && (await this.#register(place)))
     const topic = { config, partitions, owner, recoversProducers }
     this.#posted.set(place, topic)
     this.#post({ name: config.name, topic })

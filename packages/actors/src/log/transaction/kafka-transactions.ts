@@ -11,6 +11,7 @@ import {
   newKafkaProducerId,
   type PartitionKey,
   RunningClock,
+  refusesAppends,
   type TopicConfig,
 } from '@walrus-log/core'
 import {
@@ -184,7 +185,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
       if (!mayBegin && !admits(name, partitionText(batches[0]))) return 'state'
       const config = await port.configOf(batches[0])
       if (config === undefined) return 'deleted'
-      if (config.owner) return 'owned'
+      if (refusesAppends(config.owner)) return 'owned'
       const known = open.targets.get(key)
       // The subtraction wraps around, like the sequences.
       const behind = ((known?.sequenceNext ?? sequences[partitionText(batches[0])] ?? 0) - sequence) & 0x7fff_ffff
