@@ -7,11 +7,17 @@ import type * as RecordParts from '@walrus-log/actors/internal/log/record-parts.
 import type { Codec } from '@walrus-log/core'
 
 // Use the bundle. In a git checkout, a direct import would load a second copy of the codecs and producers into every thread.
-const { unpackValue } = bundled as typeof RecordParts
-export const REDRIVEN_HEADER: string = (bundled as typeof RecordParts).REDRIVEN_HEADER
+const recordParts = bundled as typeof RecordParts
+export const packValue: typeof RecordParts.packValue = recordParts.packValue
+export const unpackValue: typeof RecordParts.unpackValue = recordParts.unpackValue
+export const QUEUE_HEADER: string = recordParts.QUEUE_HEADER
+export const REDRIVEN_HEADER: string = recordParts.REDRIVEN_HEADER
 
 /** The field that identifies an export. Its value is the topic's codec. */
 export const EXPORT_FIELD = 'walrusExport'
+
+/** The field that marks the export of a queue's jobs. */
+export const QUEUE_FIELD = 'walrusQueue'
 
 /** Whether a codec's values are written as JSON. The others are written as text. */
 export const HAS_JSON_VALUES: Record<Codec, boolean> = { json: true, msgpack: true, utf8: false, bytes: false }

@@ -146,7 +146,7 @@ async function ingestInputs(
       openInput(input, name, { ...options, format: options.format ?? format }, hooks.signal)
     const resumption = notes && (await Resumption.open({ notes, inputs: files, key, isResume, open }))
     const read = resumption?.inputs ?? inputs
-    const target = await openTarget(walrus, name, options, codecOfAll(read, options), read.some(isExport))
+    const target = await openTarget(walrus, name, options, codecOfAll(read, options), read)
     const place = options.walrus && (isCluster ? walrus.directory : dirname(walrus.directory))
     const runOptions = { ...options, dir: place ?? dir, producers: producersFor(read), isCluster }
     return await new IngestRun(walrus, target, read, runOptions, hooks, resumption).run()
@@ -259,8 +259,9 @@ async function openTarget(
   name: string,
   { partitions, durability, compression, cleanup }: FilledIngestOptions,
   codec: Codec,
-  isExported: boolean,
+  inputs: readonly OpenInput[],
 ): Promise<Target> {
+  const isExported = inputs.some(isExport)
   const existing = (await walrus.topics()).find((topic) => topic.name === name)
   // A topic with the `bytes` codec can store any exported value unchanged.
   if (existing !== undefined && existing.codec !== codec && !(isExported && existing.codec === 'bytes')) {
@@ -270,7 +271,14 @@ async function openTarget(
       { field: 'codec' },
     )
   }
-  const partitionsOfNew = partitions ?? Math.max(2, usableCores())
+  const isQueue = existing?.owner === 'queue' || inputs.some(({ layout }) => layout.isQueue)
+  if (isQueue && cleanup === 'compact')
+    throw invalid('cleanup', `queue ${name} cannot be compacted; leave the option out`)
+  if (isQueue && (partitions ?? 1) !== 1)
+    throw invalid('partitions', `queue ${name} has one partition; leave the option out`)
+  // This creates the queue, or refuses an ordinary topic, in which the jobs would never run.
+  if (isQueue) await walrus.queue(name, { codec: existing?.codec ?? codec })
+  const partitionsOfNew = isQueue ? 1 : (partitions ?? Math.max(2, usableCores()))
   // An existing topic keeps its partition count unless one is specified.
   const topic = await walrus.topic(name, {
     partitions: existing ? partitions : partitionsOfNew,
@@ -418,7 +426,7 @@ class IngestRun {
     })
   }
 
-  /** Verifies the ingested records. Returns null if the verification was interrupted. */
+  /** Verifies the ingested records. Returns null if the verification was interrupted, or if a queue has trimmed them. */
   async #verify(flushed: FlushReply[]): Promise<VerifyResult | null> {
     const { topic, nextBefore } = this.#target
     const { signal, onProgress } = this.#hooks
@@ -427,7 +435,9 @@ class IngestRun {
     const whole = this.#resumption?.isWhole(partitions.map(({ first }) => first)) ? this.#resumption : undefined
     const offsets = whole?.offsets ?? nextBefore
     const gone = partitions.find(({ partition, first }) => first > offsets[partition])
-    if (gone) return { problems: [trimmedText(gone)], seconds: 0, records: 0 }
+    // A queue removes the records of finished jobs, and moves those of the others.
+    const isQueue = topic.config.owner === 'queue'
+    if (gone) return isQueue ? null : { problems: [trimmedText(gone)], seconds: 0, records: 0 }
     const startMs = nowMs()
     const { content, there } = this.#tally
     const contentSource = whole ? content : contentWithout(content, there)
@@ -448,6 +458,7 @@ class IngestRun {
         },
         signal,
       })
+      if (isQueue && problems.length > 0 && (await topic.stats()).partitions[0].first > offsets[0]) return null
       return { problems, seconds: (nowMs() - startMs) / 1000, records: recordsTotal }
     } catch (error) {
       if (signal?.aborted) return null

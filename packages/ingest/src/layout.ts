@@ -49,6 +49,8 @@ export interface Layout {
   codec?: Codec
   /** For an export: its records are indented, or are the elements of an array, as `jq` prints them. */
   isReformatted?: boolean
+  /** For an export: its records are the jobs of a queue. */
+  isQueue?: boolean
   /** For JSON: the path of the array of records, as in `data.items`. */
   list: string | undefined
   /** Lines end with a bare carriage return. */

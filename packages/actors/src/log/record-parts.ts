@@ -2,4 +2,5 @@
 
 export { REDRIVEN_HEADER } from './read/batch.js'
 export { CONTROL_HEADER } from './read/control-records.js'
-export { unpack as unpackValue } from './values/msgpack.js'
+export { QUEUE_HEADER } from './shared/queue.js'
+export { pack as packValue, unpack as unpackValue } from './values/msgpack.js'

@@ -10,8 +10,14 @@ import {
   HAS_JSON_VALUES,
   headerEntries,
   packJson,
+  QUEUE_FIELD,
 } from '@walrus-log/ingest/internal/export-parts.js'
 import { isRedriven, timeText, valueAsText } from '../output/record-text.js'
+
+export type ExportedRecord = Pick<
+  LogRecord,
+  'partition' | 'offset' | 'timestamp' | 'key' | 'bytes' | 'value' | 'headers' | 'packedHeaders' | 'isRedriven'
+>
 
 /** A key, a value or headers. `base64` is set only if `text` does not round-trip to the stored bytes. */
 interface Part {
@@ -39,7 +45,7 @@ function jsonPart(bytes: Uint8Array | null, describe: (bytes: Uint8Array) => [st
   }
 }
 
-const VALUE_PARTS: Record<Codec, (record: LogRecord, fits: Fits) => Part> = {
+const VALUE_PARTS: Record<Codec, (record: ExportedRecord, fits: Fits) => Part> = {
   bytes: ({ bytes }, fits) => textPart(bytes, fits),
   utf8: ({ bytes }, fits) => textPart(bytes, fits),
   json: (record) =>
@@ -54,7 +60,7 @@ const VALUE_PARTS: Record<Codec, (record: LogRecord, fits: Fits) => Part> = {
     }),
 }
 
-function partsOf(record: LogRecord, codec: Codec, fits: Fits): Record<'key' | 'value' | 'headers', Part> {
+function partsOf(record: ExportedRecord, codec: Codec, fits: Fits): Record<'key' | 'value' | 'headers', Part> {
   const headers = jsonPart(record.packedHeaders, (bytes) => {
     const text = toJson(record.headers)
     return [text, isDeepStrictEqual(Object.entries(JSON.parse(text)), headerEntries(bytes))]
@@ -62,10 +68,11 @@ function partsOf(record: LogRecord, codec: Codec, fits: Fits): Record<'key' | 'v
   return { key: textPart(record.key, fits), value: VALUE_PARTS[codec](record, fits), headers }
 }
 
-export function recordAsNdjson(record: LogRecord, codec: Codec): string {
+export function recordAsNdjson(record: ExportedRecord, codec: Codec, isJob = false): string {
   const { key, value, headers } = partsOf(record, codec, () => true)
   const quoted = (text: string | undefined) => (text === undefined ? undefined : JSON.stringify(text))
   const fields = {
+    [QUEUE_FIELD]: isJob || undefined,
     partition: record.partition,
     offset: record.offset,
     timestamp: record.timestamp,
@@ -86,11 +93,13 @@ export function recordAsNdjson(record: LogRecord, codec: Codec): string {
 /** `redriven`, which is never empty, comes last because spreadsheets drop empty cells at the end of a row. */
 export const CSV_HEADER = `${EXPORT_FIELD},partition,offset,timestamp,key,value,headers,keyBase64,valueBase64,headersBase64,redriven`
 
+export const JOBS_CSV_HEADER = `${CSV_HEADER},${QUEUE_FIELD}`
+
 /** Spreadsheets drop these characters, and other programs treat a file that contains them as binary. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern is meant to match them.
 const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f]/
 
-export function recordAsCsv(record: LogRecord, codec: Codec): string {
+export function recordAsCsv(record: ExportedRecord, codec: Codec, isJob = false): string {
   const { key, value, headers } = partsOf(record, codec, (text) => !CONTROL.test(text))
   const texts = [
     timeText(record.timestamp),
@@ -105,5 +114,5 @@ export function recordAsCsv(record: LogRecord, codec: Codec): string {
     const cell = guardCell(text ?? null)
     return /[",;\t\r\n]|^\s|\s$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell
   })
-  return [codec, record.partition, record.offset, ...cells, isRedriven(record)].join(',')
+  return [codec, record.partition, record.offset, ...cells, isRedriven(record)].join(',') + (isJob ? ',true' : '')
 }

@@ -14,6 +14,7 @@ import { type RunInApplication, reachLockHolder, timeAsText } from '../log/perfo
 import { type FromOption, parseCheckpoint, parseCount, parseFrom, repeatable } from '../options/option-values.js'
 import type { Output } from '../output/output.js'
 import { gapAsJson, gapAsLine, recordAsJson, recordAsLine, valueAsText } from '../output/record-text.js'
+import { exportJobs } from './export-jobs.js'
 import { CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
 import { ReadProgress } from './read-progress.js'
 
@@ -122,6 +123,8 @@ function readLog(
       let progress: ReadProgress | undefined
       try {
         const topic = await existingTopic(walrus, name)
+        if (options.format !== undefined && topic.config.owner === 'queue')
+          return await exportJobs(await walrus.queue(name, { signal }), options, signal, context)
         if (options.format === 'csv') await context.stdout.write(`${CSV_HEADER}\n`)
         if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context, beside)
         else {

@@ -2,7 +2,7 @@
 
 import type { Codec } from '@walrus-log/core'
 import { JsonBoundaries } from '../boundaries/json-boundaries.js'
-import { EXPORT_FIELD, isCodec } from '../export-parts.js'
+import { EXPORT_FIELD, isCodec, QUEUE_FIELD } from '../export-parts.js'
 import { formatOfName } from '../format.js'
 import { type Layout, RULES, type Table } from '../layout.js'
 import { invalid } from '../options.js'
@@ -10,7 +10,7 @@ import type { Hints, InputHead } from './hints.js'
 import { ROWS_MAX, rowsOf } from './rows.js'
 
 /** Captures the codec from the start of an exported line, even if the line is longer than the head. Fails if a tool has sorted the fields. */
-const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
+const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"(\\s*,\\s*"${QUEUE_FIELD}"\\s*:\\s*true)?`)
 
 /** The start of an array of objects, or of an indented object. */
 const REFORMATTED = /^\s*(?:\[\s*(?:\{|$)|\{[ \t\r]*\n)/
@@ -20,7 +20,10 @@ const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
 
 /** Keyed by lower-case name without punctuation, since a spreadsheet user may have respelled a column, as in `Key Base64`. */
 const COLUMNS = new Map(
-  [EXPORT_FIELD, 'partition', 'headers', 'headersBase64', ...COLUMNS_NEEDED].map((name) => [name.toLowerCase(), name]),
+  [EXPORT_FIELD, QUEUE_FIELD, 'partition', 'headers', 'headersBase64', ...COLUMNS_NEEDED].map((name) => [
+    name.toLowerCase(),
+    name,
+  ]),
 )
 
 /** Returns null if the input is not an export, and undefined if it needs more bytes. */
@@ -46,11 +49,11 @@ export function exportLayout(head: InputHead, hints: Hints): Layout | null | und
   if (key !== undefined) {
     throw invalid('key', `option key: ${name} is an export, whose records have their keys; leave the option out`)
   }
-  const about = `export of a ${found.codec} topic, as ${found.table ? 'csv' : found.isReformatted ? 'json' : 'ndjson'}`
+  const about = `export of a ${found.codec} ${found.isQueue ? 'queue' : 'topic'}, as ${found.table ? 'csv' : found.isReformatted ? 'json' : 'ndjson'}`
   return { format: 'export', ...found, list: undefined, isOldMac: false, isEmpty: false, text: about, notes: [] }
 }
 
-type Found = Pick<Layout, 'table' | 'headBytes' | 'isReformatted'> & { codec: Codec }
+type Found = Pick<Layout, 'table' | 'headBytes' | 'isReformatted' | 'isQueue'> & { codec: Codec }
 
 /** A JSON file may begin with a comment, or with the end of a line that was cut. That line is rejected later, and must not hide the export. */
 function withoutStrayLine(text: string, { path = '' }: Hints): string {
@@ -58,13 +61,15 @@ function withoutStrayLine(text: string, { path = '' }: Hints): string {
 }
 
 function linesOf(text: string): Found | null {
-  let codec: unknown = LINE_START.exec(text)?.[1]
+  const start = LINE_START.exec(text)
+  let fields: Record<string, unknown> = { [EXPORT_FIELD]: start?.[1], [QUEUE_FIELD]: start?.[2] !== undefined }
   try {
-    codec ??= JSON.parse(text.trimStart().split('\n', 1)[0])[EXPORT_FIELD]
+    if (start === null) fields = JSON.parse(text.trimStart().split('\n', 1)[0]) ?? {}
   } catch {
     return null
   }
-  return isCodec(codec) ? { codec, table: undefined, headBytes: 0 } : null
+  const codec = fields[EXPORT_FIELD]
+  return isCodec(codec) ? { codec, table: undefined, headBytes: 0, isQueue: fields[QUEUE_FIELD] === true } : null
 }
 
 function reformattedOf({ bytes, isLast }: InputHead, text: string): Found | null | undefined {
@@ -97,7 +102,8 @@ function tableOf({ bytes, isLast }: InputHead, text: string, hints: Hints): Foun
     const codec = [at === 0 && first, ...cells].find(isCodec)
     if (codec === undefined && !isLast) return undefined
     const missing = COLUMNS_NEEDED.find((column) => !columns.includes(column))
-    if (codec !== undefined && missing === undefined) return { codec, table, headBytes }
+    if (codec !== undefined && missing === undefined)
+      return { codec, table, headBytes, isQueue: columns.includes(QUEUE_FIELD) }
     const problem = missing ? `the column ${missing}` : `a record that names its codec in the column ${EXPORT_FIELD}`
     throw invalid('files', `${hints.name} is an export without ${problem}; nothing was written`)
   }

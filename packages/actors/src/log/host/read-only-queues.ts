@@ -1,5 +1,6 @@
 // Shows the queues of a read-only log. Loaded with the first request.
 
+import { processWarning } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { QueueReader } from '../queue/service/queue-reader.js'
@@ -22,8 +23,12 @@ export class ReadOnlyQueues {
 
   handle(request: QueueRequest, place: TopicPlace): Promise<unknown> {
     const trim = (): Promise<never> => Promise.reject(readOnlyError('trimming a topic'))
+    const warn = (from: number, to: number): void => {
+      const message = `offsets ${from} to ${to - 1} of queue ${request.topic} are damaged or missing, so jobs may be left out or shown in an earlier state; run 'walrus verify'`
+      processWarning(message, 'WALRUS_QUEUE_FAILED')
+    }
     const reader =
-      this.#readers.get(place) ?? new QueueReader(this.#files.logOf(place.config, place.partitions[0], trim))
+      this.#readers.get(place) ?? new QueueReader(this.#files.logOf(place.config, place.partitions[0], trim), warn)
     this.#readers.set(place, reader)
     return reader.handle(request, Date.now())
   }

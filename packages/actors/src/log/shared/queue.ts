@@ -25,6 +25,9 @@ export type JobState = 'waiting' | 'delayed' | 'running' | 'done' | 'failed' | '
 /** A state's index is stored. */
 export const JOB_STATES: readonly JobState[] = ['waiting', 'delayed', 'running', 'done', 'failed', 'cancelled']
 
+/** `unfinished` lists three states as one, so that a job which moves between them is not missed. */
+export type ListedState = JobState | 'unfinished'
+
 /** A job is a suspect after this many crashes in a row, and fails after one more. */
 export const SUSPECT_CRASHES = 2
 export const PRIORITY_MAX = 100
@@ -145,7 +148,7 @@ export interface QueueCalls {
   counts: [object, SentCounts]
   status: [object, SentStatus]
   /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. */
-  list: [{ state: JobState; limit: number; after: number | null }, SentJob[]]
+  list: [{ state: ListedState; limit: number; after: number | null }, SentJob[]]
   /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
   clear: [{ state: JobState; before: number }, number]
   settings: [object, QueueSettings]

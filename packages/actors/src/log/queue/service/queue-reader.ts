@@ -1,24 +1,31 @@
 import { inOrder } from '@walrus-log/core'
+import { REDRIVEN_HEADER } from '../../read/batch.js'
 import { readOnlyError } from '../../shared/errors.js'
 import type { QueueRequest, SentStatus } from '../../shared/queue.js'
-import { DELAYED, FREE, hashOfId, NUMBER, TIME_MS, WAITING } from './job-table.js'
+import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, type IdHash, NUMBER, TIME_MS, WAITING } from './job-table.js'
+import { headersOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
 import { QueueReplay } from './queue-replay.js'
 import { checkQueueRequest } from './queue-requests.js'
 import { SETTINGS_DEFAULT } from './queue-state.js'
 import { QueueViews } from './queue-views.js'
+import { SlotIndex } from './slot-index.js'
 
 /**
  * Answers the requests that only look, for a read-only log. It follows the log, and has no index but the table. Progress and the workers' names are
- * not in the log. The last few jobs may be duplicates that no entry has removed yet.
+ * not in the log.
  */
 export class QueueReader {
   readonly #log: ReadableLog
   readonly #inOrder = inOrder()
+  readonly #onDamage: (from: number, to: number) => void
   #replay: QueueReplay | undefined
+  /** The records that were dropped as duplicates, although no entry has called them that yet. */
+  #dropped: number[] = []
 
-  constructor(log: ReadableLog) {
+  constructor(log: ReadableLog, onDamage: (from: number, to: number) => void = () => {}) {
     this.#log = log
+    this.#onDamage = onDamage
   }
 
   handle(request: QueueRequest, nowMs: number): Promise<unknown> {
@@ -37,14 +44,55 @@ export class QueueReader {
     const end = await this.#log.end()
     const known = this.#replay
     const canFollow = known !== undefined && known.next >= this.#log.first && known.next <= end && !known.table.isSparse
+    const from = known?.next
     if (canFollow) await known.follow(end)
-    const replay = canFollow ? known : await QueueReplay.run(this.#log, true)
+    // The service admits such a record if it has removed the earlier job first.
+    const isRight = canFollow && this.#dropped.every((job) => job >= known.head.seen || known.duplicates.has(job))
+    const replay = isRight ? known : await QueueReplay.run(this.#log, true)
+    this.#dropped = isRight ? this.#dropped.filter((job) => job >= replay.head.seen) : []
+    for (const [from, to] of replay.damage.splice(0)) this.#onDamage(from, to)
+    if (!isRight || from !== end) await this.#dropDuplicates(replay, nowMs)
     const { table } = replay
     for (let slot = 0; slot < table.slotsEnd; slot++)
       if (table.stateOf(slot) === DELAYED && table.double(slot, TIME_MS) <= nowMs)
         table.setState(slot, WAITING, table.crashesOf(slot), table.double(slot, TIME_MS))
     this.#replay = replay
     return replay
+  }
+
+  /** Decides about the records that no entry covers, as `QueueState.admit` will. Without a service, they stay undecided for any time. */
+  async #dropDuplicates({ table, head, records }: QueueReplay, nowMs: number): Promise<void> {
+    const { keepMs, keepFailedMs } = { ...SETTINGS_DEFAULT, ...head.settings }
+    const isUndecided = (slot: number): boolean =>
+      table.stateOf(slot) !== FREE && table.double(slot, NUMBER) >= head.seen
+    const undecided: number[] = []
+    for (let slot = 0; slot < table.slotsEnd; slot++) if (isUndecided(slot)) undecided.push(slot)
+    if (undecided.length === 0) return
+    const ids = new SlotIndex((slot) => table.int(slot, ID_HASH))
+    ids.reserve(table.size)
+    for (let slot = 0; slot < table.slotsEnd; slot++)
+      if (table.stateOf(slot) !== FREE && !isUndecided(slot)) ids.add(slot)
+    const isReplaced = async (known: number, job: number): Promise<boolean> => {
+      const hasFailed = table.stateOf(known) === FAILED
+      const [, timestampMs = 0, headers = null] = (await records.recordOf(job, job)) ?? []
+      const expiryMs = table.double(known, TIME_MS) + (hasFailed ? keepFailedMs : keepMs)
+      return expiryMs <= Math.min(timestampMs, nowMs) || (hasFailed && REDRIVEN_HEADER in headersOf(headers))
+    }
+    for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {
+      const job = table.double(slot, NUMBER)
+      const idHash: IdHash = [table.int(slot, ID_HASH), table.int(slot, ID_HASH + 1), table.int(slot, ID_HASH + 2)]
+      const known = ids.find(idHash[0], idHash, table.hasId)
+      if (known >= 0 && !(table.stateOf(known) >= DONE && (await isReplaced(known, job)))) {
+        table.remove(slot)
+        this.#dropped.push(job)
+        continue
+      }
+      if (known >= 0) {
+        ids.delete(known)
+        table.remove(known)
+      }
+      ids.add(slot)
+    }
   }
 
   async #answer(request: QueueRequest, replay: QueueReplay): Promise<unknown> {

@@ -105,7 +105,11 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   retry: { id: isId, job: isCount, timeMs: Number.isFinite },
   counts: {},
   status: {},
-  list: { state: isState, limit: isWhole(1, REQUEST_JOBS_MAX), after: (value) => value === null || isCount(value) },
+  list: {
+    state: (value) => isState(value) || value === 'unfinished',
+    limit: isWhole(1, REQUEST_JOBS_MAX),
+    after: (value) => value === null || isCount(value),
+  },
   clear: { state: (value) => isState(value) && value !== 'running', before: isCount },
   settings: {},
   configure: { settings: areSettings },

@@ -13,6 +13,7 @@ import {
   RUNNING,
   TIME_MS,
   TRIES,
+  WAITING,
 } from './job-table.js'
 import type { QueueRecords } from './queue-records.js'
 
@@ -56,15 +57,17 @@ export class QueueViews {
 
   async list({ state: name, limit, after }: QueueOperation<'list'>): Promise<SentJob[]> {
     const table = this.#table
-    const state = JOB_STATES.indexOf(name)
-    const sign = state >= DONE ? -1 : 1
+    const first = name === 'unfinished' ? WAITING : JOB_STATES.indexOf(name)
+    const last = name === 'unfinished' ? RUNNING : first
+    const sign = first >= DONE ? -1 : 1
     const rankOf = (slot: number): number => sign * table.double(slot, NUMBER)
     const rankMin = after === null ? Number.NEGATIVE_INFINITY : sign * after
     // The heap's first slot is the last of the list. Slots are roughly in the order of their numbers, so few enter it.
     const chosen = new Heap<number>((slot) => -rankOf(slot))
     for (let index = 0; index < table.slotsEnd; index++) {
       const slot = sign > 0 ? index : table.slotsEnd - 1 - index
-      if (table.stateOf(slot) !== state || rankOf(slot) <= rankMin) continue
+      const state = table.stateOf(slot)
+      if (state < first || state > last || rankOf(slot) <= rankMin) continue
       if (chosen.size === limit && rankOf(slot) > rankOf(chosen.first!)) continue
       chosen.push(slot)
       if (chosen.size > limit) chosen.take()

@@ -1,0 +1,89 @@
+// Exports a queue. Its records would not do: they include finished jobs and duplicates, and lack the jobs that were copied into entries.
+
+import type { Codec, JobQueue } from '@walrus-log/actors'
+import type { JobRecord, SentJob } from '@walrus-log/actors/internal/log/shared/queue.js'
+import { toUtf8, WalrusError } from '@walrus-log/core'
+import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
+import type { CommandContext } from '../context.js'
+import { EXIT_OK } from '../exit-code.js'
+import { type ExportedRecord, JOBS_CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
+
+/** The options of `walrus read` that select records. */
+const SELECTIONS = ['from', 'to', 'partition', 'follow', 'group', 'key', 'grep', 'where'] as const
+
+type ExportOptions = { [Name in (typeof SELECTIONS)[number]]?: unknown } & {
+  format?: string
+  limit?: number
+  redriven?: boolean | undefined
+}
+
+/** Prints the unfinished jobs that were added before the call, in their order. */
+export async function exportJobs(
+  queue: JobQueue,
+  options: ExportOptions,
+  signal: AbortSignal,
+  { stdout, stderr }: CommandContext,
+): Promise<number> {
+  const { name, codec } = queue.topic.config
+  const selection = options.redriven ? SELECTIONS.find((option) => options[option] !== undefined) : 'no-redriven'
+  if (selection !== undefined)
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      `the export of queue ${name} has all its unfinished jobs; leave out --${selection}`,
+    )
+  const { counts, seen, isFull } = await queue.status({ signal })
+  if (isFull)
+    throw new WalrusError('RESOURCE_EXHAUSTED', `queue ${name} has too many jobs for an export; use walrus backup`)
+  const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
+  if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
+  let lost = 0
+  for await (const page of queue.pages('unfinished' as never, options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
+    const jobs = page.filter(({ job }) => job < seen)
+    const lines = jobs.flatMap((job) =>
+      job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),
+    )
+    lost += jobs.length - lines.length
+    if (lines.length > 0) await stdout.write(`${stdout.escaped(lines.join('\n'))}\n`)
+    if (jobs.length < page.length || stdout.isClosed) break
+  }
+  const [, , , done, failed, cancelled] = counts
+  if (done + failed + cancelled > 0)
+    stderr.line(`left out the finished jobs of queue ${name}: ${done} done, ${failed} failed, ${cancelled} cancelled`)
+  if (lost === 0) return EXIT_OK
+  const message = `the export lacks ${lost} of the jobs, whose records are damaged or were moved meanwhile; export again, or run 'walrus verify'`
+  throw new WalrusError('SEGMENT_CORRUPT', message)
+}
+
+/** The record that adds the job again. */
+function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, codec: Codec): ExportedRecord {
+  const packedHeaders = withDueTime(sent, stored)
+  return {
+    partition: 0,
+    offset: sent.job,
+    timestamp,
+    // Such an id comes from the offset. In another queue, it could be that of another job.
+    key: id === `#${sent.job}` ? null : Buffer.from(id),
+    bytes,
+    packedHeaders,
+    isRedriven: false,
+    get value() {
+      return bytes && (codec === 'msgpack' ? unpackValue(bytes) : JSON.parse(toUtf8(bytes)))
+    },
+    get headers() {
+      return packedHeaders && (unpackValue(packedHeaders) as Record<string, unknown>)
+    },
+  }
+}
+
+/** A retry changes when a job is due, but not its headers. */
+function withDueTime({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
+  try {
+    const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, { dueAt?: number } | undefined>
+    const dueAt = headers[QUEUE_HEADER]?.dueAt
+    if (dueAt === timeMs || (dueAt === undefined && state !== 'delayed')) return stored
+    return packValue({ ...headers, [QUEUE_HEADER]: { ...headers[QUEUE_HEADER], dueAt: timeMs } }, 'headers')
+  } catch {
+    // Headers that cannot be decoded are exported as they are.
+    return stored
+  }
+}

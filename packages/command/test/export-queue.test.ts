@@ -1,0 +1,130 @@
+import fs from 'node:fs'
+import path from 'node:path'
+import type { JobQueue } from '@walrus-log/actors'
+import { expect, test } from 'vitest'
+import { ingest } from '#cluster/index.js'
+import { openLog, temporaryDirectory, untilPasses } from '../../actors/test/log/fixture.js'
+import { walrus, walrusIngest } from './support/walrus-command.js'
+
+function fileOf(name: string, text: string): string {
+  const file = path.join(temporaryDirectory(), name)
+  fs.writeFileSync(file, text)
+  return file
+}
+
+const unfinishedOf = async (queue: JobQueue) =>
+  [...(await queue.list('running')), ...(await queue.list('waiting')), ...(await queue.list('delayed'))].map(
+    ({ id, input, tenant, priority, addedAt, dueAt }) => ({ id, input, tenant, priority, addedAt, dueAt }),
+  )
+
+test.each([
+  ['ndjson', 'json'],
+  ['csv', 'msgpack'],
+] as const)('an export as %s has the unfinished jobs of a %s queue, and becomes a queue', async (format, codec) => {
+  const [dir, copy] = [temporaryDirectory(), temporaryDirectory()]
+  const queue = await (await openLog(dir)).queue<{ does: string }>('jobs', { codec })
+  await queue.addAll(
+    ['finish', 'fail', 'retry', 'hang'].map((id) => ({
+      id,
+      input: { does: id },
+      retryMs: id === 'retry' ? [3_600_000] : [],
+    })),
+  )
+  queue.work(
+    async ({ does }, { signal }) => {
+      if (does === 'hang') await new Promise((resolve) => signal.addEventListener('abort', resolve))
+      else if (does !== 'finish') throw new Error(does)
+    },
+    { parallel: 1 },
+  )
+  await untilPasses(async () =>
+    expect(await queue.counts()).toMatchObject({ done: 1, failed: 1, delayed: 1, running: 1 }),
+  )
+  await queue.pause()
+  await queue.add({ does: 'wait' }, { id: 'wait', tenant: 'acme', priority: 5 })
+  await queue.add({ does: 'later' }, { id: 'later', afterMs: 3_600_000 })
+  await queue.add({ does: 'twice' }, { id: 'finish' })
+
+  const { code, stdout, stderr } = await walrus(['read', 'jobs', '--dir', dir, '--format', format])
+  expect([code, stderr]).toEqual([0, 'left out the finished jobs of queue jobs: 1 done, 1 failed, 0 cancelled\n'])
+  const { summary } = await walrusIngest([fileOf(`jobs.${format}`, stdout), '--dir', copy])
+  expect(summary).toMatchObject({ records: 4, verified: true })
+  const ingested = await (await openLog(copy)).queue('jobs')
+  expect(await unfinishedOf(ingested)).toEqual(await unfinishedOf(queue))
+  await queue.cancel('hang')
+})
+
+test('an export has the old jobs that remain only as copies', async () => {
+  const dir = temporaryDirectory()
+  const queue = await (await openLog(dir)).queue<string>('jobs')
+  await queue.add('old', { id: 'old', afterMs: 3_600_000 })
+  await queue.addAll(Array.from({ length: 30 }, () => ({ input: 'x'.repeat(1024 * 1024) })))
+  await queue.clear('waiting')
+  await untilPasses(async () => expect((await queue.topic.stats()).partitions[0].first).toBeGreaterThan(0))
+  const { stdout } = await walrus(['read', 'jobs', '--dir', dir, '--format', 'ndjson'])
+  expect(JSON.parse(stdout)).toMatchObject({ walrusQueue: true, key: 'old', value: 'old' })
+})
+
+test('an export spans pages, and gives no key to a job that had none', async () => {
+  const dir = temporaryDirectory()
+  const queue = await (await openLog(dir)).queue<number>('jobs')
+  const inputs = Array.from({ length: 2100 }, (_, index) => index)
+  await Promise.all(inputs.map((input) => queue.topic.append(input)))
+  const read = (...words: string[]) => walrus(['read', 'jobs', '--dir', dir, '--format', 'ndjson', ...words])
+  const lines = (await read()).stdout.trim().split('\n')
+  expect(lines.map((line) => JSON.parse(line))).toMatchObject(inputs.map((value) => ({ key: null, value })))
+  expect(await read('--from', '5')).toMatchObject({
+    code: 2,
+    stdout: '',
+    stderr: expect.stringContaining('leave out --from'),
+  })
+})
+
+test('a file that is ingested into a queue adds jobs, once, while a worker runs them', async () => {
+  const log = await openLog()
+  const queue = await log.queue<{ n: string }, string>('jobs')
+  const ran: string[] = []
+  queue.work(({ n }) => `${ran.push(n)}`, { parallel: 1 })
+  const files = [fileOf('jobs.ndjson', '{"n":"a"}\n{"n":"b"}\n')]
+  expect(await ingest({ files, walrus: log })).toMatchObject({ verified: true })
+  await untilPasses(() => expect(ran).toHaveLength(2))
+  fs.appendFileSync(files[0], '{"n":"c"}\n')
+  expect(await ingest({ files, walrus: log, resume: true })).toMatchObject({ verified: true })
+  await ingest({ files: [fileOf('jobs.csv', 'n,size\nd,1\nd,2\ne,3\n')], walrus: log, key: 'n' })
+  await queue.result('e')
+  expect(ran).toEqual(['a', 'b', 'c', 'd', 'e'])
+})
+
+test('jobs are not ingested into an ordinary topic, nor with settings that a queue cannot have', async () => {
+  const log = await openLog()
+  await log.topic('plain', { codec: 'json' })
+  const files = [
+    fileOf('jobs.ndjson', '{"key":"a","timestamp":1,"value":1,"walrusExport":"json","walrusQueue":true}\n'),
+  ]
+  await expect(ingest({ files, walrus: log, topic: 'plain' })).rejects.toThrow(/is not a queue/)
+  await expect(ingest({ files, walrus: log, partitions: 2 })).rejects.toThrow(/one partition/)
+  await expect(ingest({ files, walrus: log, cleanup: 'compact' })).rejects.toThrow(/cannot be compacted/)
+  expect((await log.topics()).map(({ name }) => name)).toEqual(['plain'])
+})
+
+test('read shows no entries, verify accepts them, and after a repair the export warns of the lost job', async () => {
+  const dir = temporaryDirectory()
+  const log = await openLog(dir, { durability: 'disk' })
+  const queue = await log.queue<string>('jobs')
+  for (const id of ['first', 'damaged', 'last']) {
+    await queue.add(id, { id })
+    await (id === 'first' ? queue.pause() : queue.resume())
+  }
+  await log.close()
+  expect((await walrus(['read', 'jobs', '--dir', dir, '--values'])).stdout).toBe('"first"\n"damaged"\n"last"\n')
+  expect(await walrus(['verify', '--dir', dir])).toMatchObject({ code: 0 })
+  const folder = path.join(dir, 'default/jobs/0')
+  const file = path.join(folder, fs.readdirSync(folder).find((name) => name.endsWith('.log'))!)
+  const bytes = fs.readFileSync(file)
+  fs.writeFileSync(file, bytes.fill('X', bytes.indexOf('damaged'), bytes.indexOf('damaged') + 1))
+  expect(await walrus(['verify', '--dir', dir])).toMatchObject({ code: 1 })
+  await walrus(['verify', '--dir', dir, '--repair', 'skip'])
+  const { stdout, stderr } = await walrus(['read', 'jobs', '--dir', dir, '--format', 'ndjson'], '')
+  expect(stdout.match(/"key":"\w+"/g)).toEqual(['"key":"first"', '"key":"last"'])
+  expect(stderr).toContain('of queue jobs are damaged or missing')
+})
