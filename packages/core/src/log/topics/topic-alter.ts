@@ -7,7 +7,7 @@ import { shown } from '../../shown.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { extendRegistry } from '../producers/producer-registry.js'
 import { describeOwner, findOwner } from './topic-owner.js'
-import { checkTopicRequest } from './topic-rules.js'
+import { checkTopicRequest, queuePartitionsError } from './topic-rules.js'
 import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
 /** Returns the altered settings. `owner` is the topic's current owner. Throws `INVALID_ARGUMENT`, or `TOPIC_MISMATCH` for a different codec. */
@@ -28,6 +28,7 @@ export function alteredTopicConfig(
       `${topic} has ${existing.partitions} partitions, and none can be removed; to have ${partitions}, copy its records into a new topic`,
     )
   const user = owner ?? config.owner ?? undefined
+  if (user === 'queue') throw queuePartitionsError(name)
   if (user !== undefined)
     throw refused(
       `${describeOwner(name, user)}, and more partitions would separate keys from their state; keep ${existing.partitions}`,

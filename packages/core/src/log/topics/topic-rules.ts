@@ -40,6 +40,10 @@ export function dependsOnOwner({ owner, retention, cleanup, durability = 'disk' 
 /** Rejects settings that would destroy state. `owner` is the topic's current owner. */
 export function checkTopicRequest(name: string, request: TopicRequest, owner: TopicOwner | undefined): void {
   const claimed = request.owner
+  if (claimed === null && owner === 'queue') {
+    const message = `${describeOwner(name, owner)}, and cannot become an ordinary topic; delete it, or choose another name`
+    throw new WalrusError('TOPIC_MISMATCH', message, { field: 'owner' })
+  }
   if (claimed === null) return
   if (claimed !== undefined && !isTopicOwner(claimed))
     throw new WalrusError('INVALID_ARGUMENT', `a topic cannot have the owner ${shown(claimed)}; omit it`, {
@@ -48,8 +52,16 @@ export function checkTopicRequest(name: string, request: TopicRequest, owner: To
   if (claimed !== undefined && owner !== undefined && claimed !== owner)
     throw new WalrusError('TOPIC_MISMATCH', `${describeOwner(name, owner)}; choose another topic`, { field: 'owner' })
   const next = claimed ?? owner
+  if (next === 'queue' && (request.partitions ?? 1) !== 1) throw queuePartitionsError(name)
   if (next !== undefined) requireSafeSettings(name, next, request)
 }
+
+export const queuePartitionsError = (name: string): WalrusError =>
+  new WalrusError(
+    'INVALID_ARGUMENT',
+    `${describeOwner(name, 'queue')}, which has one partition; to run more jobs at once, start more workers or raise their parallel`,
+    { field: 'partitions' },
+  )
 
 /** Throws unless the request may open or create the topic in the single-host log in `directory`. */
 export function admitTopic(fs: FileSystem, directory: string, name: string, request: TopicRequest): void {
