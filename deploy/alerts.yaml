@@ -52,6 +52,11 @@ groups:
         for: 15m
         annotations:
           summary: "Consumers of {{ $labels.topic }} lag by {{ $value }} records, and the lag is growing."
+      # The leader and each application report the whole queue, so take the maximum across instances.
+      - alert: WalrusJobsWaiting
+        expr: max by (job, queue) (walrus_queue_waiting_seconds) > 600 unless max by (job, queue) (walrus_queue_paused) == 1
+        annotations:
+          summary: "A job of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
       - alert: WalrusTransactionsStalled
         expr: max by (job, topic) (walrus_transactions_stalled_seconds) > 60
         for: 2m

@@ -178,6 +178,7 @@ export type {
   GroupLag,
   LatencyStats,
   LogSnapshot,
+  QueueStats,
   ReaderPoolSnapshot,
   StoreRequests,
   StoreStats,

@@ -49,6 +49,7 @@ const UNLISTED = [
   'destination',
   'inFlight',
   'mailbox.bytes',
+  'mustExist',
   'max',
   'maxBytes',
   'timeout',

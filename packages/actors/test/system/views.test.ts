@@ -7,6 +7,7 @@ import {
 import { Gauge, type OpenMetricsContentType, Registry } from 'prom-client'
 import { describe, expect, test } from 'vitest'
 import { actorMetrics, observeActors } from '#actors/index.js'
+import { measureQueues } from '#actors/log/shared/queue-stats.js'
 import { measurementsOf } from '#actors/views/measurements.js'
 import { openLog } from '../log/fixture.js'
 import { actorUrl, startSystem, type TallyModule } from './fixture.js'
@@ -77,6 +78,31 @@ describe('the metrics of an actor system', () => {
     const delivered = await registry.metrics()
     expect(delivered).toMatch(/^walrus_group_failed_tries_total\{topic="trips",group="mailing"\} 2$/m)
     expect(delivered).toMatch(/^walrus_group_dead_letters_total\{topic="trips",group="mailing"\} 1$/m)
+  })
+
+  test('include the queues that are open', async () => {
+    const walrus = await openLog()
+    const queue = await walrus.queue('mails')
+    await queue.topic.append(1, { timestamp: Date.now() - 60_000 })
+    await queue.add(2, { afterMs: 3_600_000 })
+    await queue.pause()
+    const registry = new Registry()
+    actorMetrics(walrus, { registry })
+    const text = await registry.metrics()
+    expect(text).toContain('walrus_queue_jobs{queue="mails",state="waiting"} 1\n')
+    expect(text).toContain('walrus_queue_jobs{queue="mails",state="delayed"} 1\n')
+    expect(text).toContain('walrus_queue_workers{queue="mails"} 0\n')
+    expect(text).toContain('walrus_queue_paused{queue="mails"} 1')
+    expect(Number(/^walrus_queue_waiting_seconds\{queue="mails"\} (.+)$/m.exec(text)![1])).toBeGreaterThanOrEqual(60)
+  })
+
+  test('omit a queue that fails or does not answer, and no other', async () => {
+    const topics = ['failing', 'silent', 'sound'].map((name) => ({ name, createdMs: 1, owner: 'queue' }) as never)
+    const measured = await measureQueues(topics, async ({ topic }) => {
+      if (topic === 'failing') throw new Error('disk error')
+      return topic === 'silent' ? new Promise(() => {}) : { counts: [], waitingSinceMs: null, workers: [] }
+    })
+    expect(measured).toMatchObject([{ queue: 'sound', waitingSeconds: 0 }])
   })
 
   test('omit the counters of an unresponsive thread, which would otherwise appear to reset', async () => {

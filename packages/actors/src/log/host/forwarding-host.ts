@@ -50,6 +50,7 @@ import type { CursorEvent, LogEvent } from '../shared/events.js'
 import { lossEpochOf, partitionLosses } from '../shared/losses.js'
 import type { Machine } from '../shared/machine.js'
 import type { RelayedRequest } from '../shared/queue.js'
+import { measureQueues } from '../shared/queue-stats.js'
 import { type PendingQuery, SCHEDULE_REMEDY, type ScheduleReply, type ScheduleRequest } from '../shared/schedule.js'
 import type { PartitionFiles } from '../shared/segment-readers.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
@@ -530,7 +531,9 @@ export class ForwardingHost implements LogHost {
   async inspect(pool?: ReaderPool): Promise<InspectedLog> {
     // Ignore an unreachable cluster here. The calls that depend on the cluster report the error.
     const groups = await this.groups.lags().catch(() => [])
-    return inspectLog(pool, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups)
+    const topics = Array.from(this.#topics.values(), ({ config }) => config)
+    const queues = await measureQueues(topics, (request) => this.queue(request))
+    return inspectLog(pool, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups, queues)
   }
 
   close(): Promise<void> {

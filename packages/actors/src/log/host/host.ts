@@ -49,6 +49,7 @@ import type { CursorEvent } from '../shared/events.js'
 import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { RelayedRequest } from '../shared/queue.js'
+import { measureQueues } from '../shared/queue-stats.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
@@ -674,7 +675,9 @@ export class Host implements LogHost, GroupHost {
     const writerNodes = this.#partitions.actors()
     // Ignore an unreadable cursor log here. Consumers get the error.
     const groups = await this.groups.lags().catch(() => [])
-    return inspectLog(this.#pool, writers, writerNodes, groups)
+    const topics = Array.from(this.#topics.values(), async ({ place }) => (await place).config)
+    const queues = await measureQueues(topics, (request) => this.queue(request))
+    return inspectLog(this.#pool, writers, writerNodes, groups, queues)
   }
 
   stats(): WalrusStats {

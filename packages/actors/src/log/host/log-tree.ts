@@ -15,7 +15,14 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import { type GroupLag, type InspectedLog, LOG_PATH, type LogNode, type WriterStats } from '../shared/stats.js'
+import {
+  type GroupLag,
+  type InspectedLog,
+  LOG_PATH,
+  type LogNode,
+  type QueueStats,
+  type WriterStats,
+} from '../shared/stats.js'
 import type { WriterPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 
@@ -26,12 +33,13 @@ export function inspectLog(
   writers: WriterStats[],
   writerNodes: LogNode[],
   groups: GroupLag[],
+  queues: QueueStats[] = [],
 ): InspectedLog {
   const readerPool = pool?.snapshot() ?? { threads: 0, waiting: 0, done: 0 }
   const { waiting, done } = readerPool
   const poolNode = { path: `${LOG_PATH}/reader-pool`, mailbox: waiting, handled: done, busyMs: pool?.busyMs ?? 0 }
   const root = { path: LOG_PATH, thread: 0, children: [...writerNodes, poolNode] }
-  return { log: { writers, readerPool, groups }, root }
+  return { log: { writers, readerPool, groups, ...(queues.length > 0 && { queues }) }, root }
 }
 
 type SupervisedNode = Pick<

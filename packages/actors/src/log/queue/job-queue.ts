@@ -23,9 +23,11 @@ import {
   type SentJob,
   type SentStatus,
 } from '../shared/queue.js'
+import { queueStatsOf } from '../shared/queue-stats.js'
+import type { QueueStats } from '../shared/stats.js'
 import type { Topic } from '../topic.js'
 import { codecOf, preparedBytes, type ValueCodec } from '../values/codec.js'
-import { decodeValue, jobInfoOf } from './job-values.js'
+import { decodeValue, jobInfoOf, type StoredJob, storedJobOf } from './job-values.js'
 import { QueueClient } from './queue-client.js'
 import {
   type AddedJob,
@@ -95,10 +97,10 @@ export class JobQueue<In = unknown, Out = unknown> {
     isReadOnly: boolean,
   ): Promise<JobQueue<In, Out>> {
     checkName('topic', name)
-    const { codec, durability, signal, ...given } = checkQueueOptions(options)
+    const { codec, durability, signal, mustExist, ...given } = checkQueueOptions(options)
     // Look first, so that an omitted codec keeps its value, and so that opening a queue needs no right to change it.
     const known = await openTopic({ codec, create: false, signal }).catch((error) => {
-      if (isReadOnly || systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
+      if (isReadOnly || mustExist || systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
     })
     if (known !== undefined && known.config.owner !== 'queue')
       throw new WalrusError('TOPIC_MISMATCH', `topic ${JSON.stringify(name)} is not a queue; choose another name`, {
@@ -257,18 +259,55 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 
   /**
-   * What the console, the command and the metrics show.
+   * What the console and the command show.
    *
    * @internal
    */
-  status(options?: CallOptions): Promise<SentStatus> {
-    return this.#ask({ op: 'status' }, options)
+  async status(options?: CallOptions): Promise<SentStatus & { stats: QueueStats }> {
+    const status = await this.#ask({ op: 'status' }, options)
+    return { ...status, stats: queueStatsOf(this.topic.name, status, Date.now()) }
+  }
+
+  /**
+   * Like `get`, but no id is invalid.
+   *
+   * @internal
+   */
+  async stored(id: string, options?: CallOptions): Promise<StoredJob | undefined> {
+    const sent = isId(id) ? await this.#ask({ op: 'get', id }, options) : null
+    return sent === null ? undefined : storedJobOf(this.#codec, sent, id)
+  }
+
+  /**
+   * Decodes a job from `pages`.
+   *
+   * @internal
+   */
+  storedOf(sent: SentJob): StoredJob {
+    return storedJobOf(this.#codec, sent)
+  }
+
+  /**
+   * Whether the record that was just appended at this offset became a job. Undefined if that is not known.
+   *
+   * @internal
+   */
+  isNew(offset: number): Promise<boolean | undefined> {
+    return this.#service.isNew(offset)
   }
 
   /** Removes the jobs in one state that were added before the call, and frees their ids. Resolves to their number. */
   async clear(state: Exclude<JobState, 'running'>, options?: CallOptions): Promise<number> {
     checkState(state, CLEARABLE)
-    const { seen: before } = await this.#change({ op: 'counts' }, options)
+    return this.clearBefore(state, (await this.#change({ op: 'counts' }, options)).seen, options)
+  }
+
+  /**
+   * `before` is the `seen` of an earlier status.
+   *
+   * @internal
+   */
+  async clearBefore(state: Exclude<JobState, 'running'>, before: number, options?: CallOptions): Promise<number> {
     for (let total = 0; ; ) {
       const count = await this.#change({ op: 'clear', state, before }, options)
       if (count === 0) return total
@@ -297,8 +336,10 @@ function headersOf({ tenant, priority, retryMs }: JobOptions, dueAt: number | un
   return { [QUEUE_HEADER]: header }
 }
 
+const isId = (id: string): boolean => typeof id === 'string' && id.length <= ID_LENGTH_MAX && id.isWellFormed()
+
 function checkId(id: string): string {
-  if (typeof id === 'string' && id.length <= ID_LENGTH_MAX && id.isWellFormed()) return id
+  if (isId(id)) return id
   throw invalidOption('id', "a job's id, which is a string", id)
 }
 

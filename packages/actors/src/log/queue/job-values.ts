@@ -33,6 +33,28 @@ const TIME_NAMES = {
   cancelled: 'finishedAt',
 } as const
 
+/** A job with its values both decoded and as they are stored, which the console shows exactly. */
+export interface StoredJob {
+  info: JobInfo
+  headers: Record<string, unknown>
+  /** Undefined if the job's record is damaged. */
+  input: Uint8Array | null | undefined
+  result: Uint8Array | null
+  /** Whether its record, its result or its error is damaged. */
+  isDamaged: boolean
+}
+
+export function storedJobOf(codec: ValueCodec, sent: SentJob, knownId?: string): StoredJob {
+  const { record, note, isNoteLost } = sent
+  return {
+    info: jobInfoOf(codec, sent, knownId),
+    headers: headersOf(record?.[2] ?? null),
+    input: record?.[3],
+    result: Array.isArray(note) ? null : note,
+    isDamaged: record === null || isNoteLost,
+  }
+}
+
 /** `knownId` is used if the job's record is damaged. */
 export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `#${sent.job}`): JobInfo<In, Out> {
   const { state, attempts, timeMs, progress, record, note } = sent

@@ -25,6 +25,12 @@ export type QueueOptions = CallOptions & {
   keepFailedMs?: number | undefined
   /** How many jobs of each finished state are kept, up to 500,000. Beyond that, the oldest expire early. Default: 100,000. */
   keepMax?: number | undefined
+  /**
+   * Rejects with `UNKNOWN_TOPIC` instead of creating the queue. For the console and the command.
+   *
+   * @internal
+   */
+  mustExist?: boolean | undefined
 }
 
 /** Options of a job. */
@@ -176,6 +182,7 @@ const queueOptions = z.later(() =>
     keepMs: setting('keepMs'),
     keepFailedMs: setting('keepFailedMs'),
     keepMax: setting('keepMax'),
+    mustExist: passed<boolean>(),
     signal: z.optional(abortSignal()),
   }),
 )

@@ -1,6 +1,7 @@
 // Statistics about a log's threads, groups and store.
 
 import type { PoolUsage } from '@walrus-log/core'
+import type { JobState } from './queue.js'
 
 /** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'
@@ -64,10 +65,28 @@ export interface LogSnapshot {
   readerPool: ReaderPoolSnapshot
   /** Consumer groups of the topics that are open. */
   groups: GroupLag[]
+  /** The queues that are open, if there are any. One that fails, or does not answer within 2 s, is left out. */
+  queues?: QueueStats[] | undefined
   /** How full the log's bounded resources are. Each gives a warning at 80 %. */
   pools?: PoolUsage[] | undefined
   /** Set if the log has an object store. */
   store?: StoreStats | undefined
+}
+
+/** The state of a job queue. */
+export interface QueueStats {
+  /** The queue's name. */
+  queue: string
+  /** The number of jobs in each state. */
+  counts: Record<JobState, number>
+  /** How long the oldest waiting job has been ready to start. 0 if none waits. */
+  waitingSeconds: number
+  /** Whether the queue is paused. */
+  isPaused: boolean
+  /** Whether further jobs wait in the log, because the queue's index is full. They are not counted. */
+  isFull: boolean
+  /** The number of workers, in all processes. */
+  workers: number
 }
 
 /** The lag of a consumer group in one topic. */
