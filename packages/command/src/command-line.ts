@@ -26,6 +26,7 @@ import { addConsole } from './on-call/console.js'
 import { addDeadLetters, addDiscard, addRedrive } from './on-call/dead-letters.js'
 import { addEntity, addReminder } from './on-call/entity.js'
 import { addFind } from './on-call/find.js'
+import { addQueue } from './on-call/queue.js'
 import { addScheduled } from './on-call/scheduled.js'
 import {
   addCredentialOptions,
@@ -106,6 +107,7 @@ export function addCommands(program: Command, context: CommandContext, action: C
     addDelete,
     addConsole,
     addFind,
+    addQueue,
     addDeadLetters,
     addRedrive,
     addDiscard,

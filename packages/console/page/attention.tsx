@@ -17,7 +17,7 @@ export interface Concern {
 /** A group or a store that lags by more than this is listed. */
 const LATE_SECONDS = 60
 
-/** Entities commit their progress every second, and their callers wait, so a much shorter lag is listed. */
+/** Entities commit their progress every second, and their callers wait, so a much shorter lag is listed. So is a queue without a worker. */
 const STALLED_SECONDS = 10
 
 export const isStalled = (backlog?: Backlog): backlog is Backlog & { seconds: number } =>
@@ -74,7 +74,7 @@ function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
 }
 
 function* ofTopic(
-  { name: topic, letters, reminders, backlog, groups = [], error }: TopicSummary,
+  { name: topic, letters, reminders, backlog, queue, groups = [], error }: TopicSummary,
   knowsMembers: boolean,
 ): Generator<Concern> {
   if (error !== undefined)
@@ -118,7 +118,31 @@ function* ofTopic(
       link,
     }
   }
+  if (queue !== undefined) yield* ofQueue(queue)
   for (const group of groups) yield* ofGroup(topic, group, knowsMembers)
+}
+
+/** What a full index means. */
+export const FULL = 'Further jobs wait in the log, where they are not counted or found. Add workers, or clear jobs.'
+
+function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concern> {
+  const { queue: topic, counts, waitingSeconds, isPaused, isFull, workers } = summary
+  const common = { tone: 'warning', icon: 'queue', link: href('queue', { topic }) } as const
+  const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
+  const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
+  if (isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
+  if (isPaused) yield { ...common, icon: 'pause', title: `${topic} is paused`, detail }
+  else if (workers?.length === 0 && waitingSeconds > STALLED_SECONDS)
+    yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
+  else if (waitingSeconds > LATE_SECONDS)
+    yield { ...common, title: `${topic} is ${duration(waitingSeconds)} behind`, detail }
+  if (counts.failed > 0)
+    yield {
+      ...common,
+      title: `${counted(counts.failed, 'failed job')} in ${topic}`,
+      detail: 'They are listed until they are retried, cleared or expired.',
+      link: href('queue', { topic, state: 'failed' }),
+    }
 }
 
 function ofBlocked(member: NonNullable<GroupSummary['blocked']>, role: string, link: string): Concern {
@@ -213,7 +237,7 @@ export function Attention({
             </span>
             <span class="words">
               <strong>Nothing needs attention</strong>
-              <span>No dead letters, failing reminders, stalled entities or late groups were found.</span>
+              <span>No dead letters, failing reminders, failed jobs, stalled entities or late groups were found.</span>
             </span>
           </li>
         )}

@@ -54,7 +54,7 @@ export function drawnTopics(topics: TopicSummary[]): TopicSummary[] {
 }
 
 function topicBox(
-  { name, kind, records, rate: perSecond, letters, reminders, backlog, error }: TopicSummary,
+  { name, kind, records, rate: perSecond, letters, reminders, backlog, queue, error }: TopicSummary,
   history: Live['history'],
 ): Box {
   const view = VIEW_OF_KIND[kind]
@@ -78,6 +78,13 @@ function topicBox(
       tone: letters?.pending ? 'bad' : 'plain',
       trend: [],
     }
+  if (kind === 'queue') {
+    const { waiting = 0, running = 0, failed = 0 } = queue?.counts ?? {}
+    const figure = queue?.isPaused ? 'paused' : `${compact(waiting)} waiting`
+    const detail = `${compact(running)} running · ${compact(failed)} failed`
+    const tone = needsAttention({ name, kind, queue } as TopicSummary) ? 'warning' : 'plain'
+    return queue ? { ...box, figure, detail, tone, trend: [] } : { ...box, figure: '…', detail: 'queue', trend: [] }
+  }
   if (isStalled(backlog)) return { ...box, detail: `${compact(backlog.messages)} waiting`, tone: 'bad' }
   if (reminders?.failing) return { ...box, detail: counted(reminders.failing, 'failing reminder'), tone: 'bad' }
   if (reminders?.overdue) return { ...box, detail: counted(reminders.overdue, 'overdue reminder'), tone: 'warning' }
@@ -129,8 +136,11 @@ function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box
   }
   // A stage's outputs include its dead letters, so these arrows come last and replace the plain ones.
   for (const { name, letters, rate } of topics) {
-    for (const { topic, group } of letters?.groups ?? [])
-      connect({ from: `${topic}/${group}`, to: name, isFlowing: Boolean(rate), isFailure: letters!.pending > 0 })
+    for (const { topic, group } of letters?.groups ?? []) {
+      const isQueue = topics.some((each) => each.name === topic && each.kind === 'queue')
+      const from = isQueue ? topic : `${topic}/${group}`
+      connect({ from, to: name, isFlowing: Boolean(rate), isFailure: letters!.pending > 0 })
+    }
   }
   const ids = new Set(boxes.map(({ id }) => id))
   return { boxes, arrows: [...arrows.values()].filter(({ from, to }) => ids.has(from) && ids.has(to)) }

@@ -113,11 +113,18 @@ export function SendForm({ topic }: { topic: string }): JSX.Element | null {
     return {
       effect: (
         <div class="planned">
-          <p>
-            This record will be appended to <strong>partition {planned.partition}</strong> of <Text text={topic} />, and
-            every group will receive it.
-            {planned.isCompacted && (planned.value ? " It replaces its key's value." : ' It deletes its key.')}
-          </p>
+          {planned.isJob ? (
+            <p>
+              This record adds a job to <Text text={topic} />. Its key is the job's id, so it adds none while a job with
+              that id is kept.
+            </p>
+          ) : (
+            <p>
+              This record will be appended to <strong>partition {planned.partition}</strong> of <Text text={topic} />,
+              and every group will receive it.
+              {planned.isCompacted && (planned.value ? " It replaces its key's value." : ' It deletes its key.')}
+            </p>
+          )}
           <dl>
             <dt>Key</dt>
             <dd>
@@ -137,6 +144,7 @@ export function SendForm({ topic }: { topic: string }): JSX.Element | null {
         const sent = await call('send', { ...record, partition: planned.partition })
         id.current = newId()
         tried.current.clear()
+        if (sent.isNewJob === false) return 'No job was added, because a job with this id is kept.'
         return `${sent.isRepeat ? 'The record was already sent' : 'Sent the record'} as ${sent.partition}/${sent.offset}.`
       },
     }

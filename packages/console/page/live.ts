@@ -4,6 +4,7 @@ import { createContext } from 'preact'
 import { useContext, useRef, useState } from 'preact/hooks'
 import { call, type Loaded, type OutputOf, useCall, usePolling } from './calls.js'
 import { count } from './format.js'
+import { href } from './route.js'
 
 export type Overview = OutputOf<'overview'>
 export type TopicSummary = Overview['topics'][number]
@@ -62,7 +63,15 @@ export function useLiveSource(isAwaited: boolean): Live {
   return { ...loaded, history: history.current, cluster, silentSeconds }
 }
 
-export const VIEW_OF_KIND = { topic: 'topic', entities: 'entities', 'dead letters': 'letters' } as const
+export const VIEW_OF_KIND = { topic: 'topic', entities: 'entities', 'dead letters': 'letters', queue: 'queue' } as const
+
+/** The view of the group that has failed a dead letter. A queue's workers are named like a group, but are none. */
+export const failedByLink = (overview: Overview | undefined, topic: string, group: string): string =>
+  overview?.topics.some(
+    ({ name, kind, groups }) => name === topic && kind === 'queue' && !groups?.some((each) => each.group === group),
+  )
+    ? href('queue', { topic, state: 'failed' })
+    : href('group', { topic, group })
 
 /** Marks a number of pending dead letters as an upper bound, unless all of them were counted. */
 export const upTo = (letters: { isComplete: boolean } | undefined): string =>

@@ -12,7 +12,8 @@ import { href, type Params, submitTo, useRoute } from './route.js'
 import { EntitiesView, EntityView } from './views/entities.js'
 import { GroupView } from './views/group.js'
 import { LettersView } from './views/letters.js'
-import { GroupsView, OverviewView, TopicsView } from './views/overview.js'
+import { GroupsView, OverviewView, QueuesView, TopicsView } from './views/overview.js'
+import { JobView, QueueView } from './views/queues.js'
 import { RecordView } from './views/records.js'
 import { RecurringView, ScheduledView } from './views/scheduled.js'
 import { ClusterView, ProcessView } from './views/system.js'
@@ -31,6 +32,9 @@ const VIEWS = new Map<string, [view: (params: Params) => JSX.Element, section?: 
   ['letters', [LettersView, 'topics']],
   ['entities', [EntitiesView, 'topics']],
   ['entity', [EntityView, 'topics']],
+  ['queues', [QueuesView, 'queues']],
+  ['queue', [QueueView, 'queues']],
+  ['job', [JobView, 'queues']],
   ['groups', [GroupsView, 'groups']],
   ['group', [GroupView, 'groups']],
   ['find', [TimelineView]],
@@ -41,6 +45,7 @@ const VIEWS = new Map<string, [view: (params: Params) => JSX.Element, section?: 
 const SECTIONS: [view: string, label: string, icon: IconName][] = [
   ['', 'Overview', 'overview'],
   ['topics', 'Topics', 'topic'],
+  ['queues', 'Queues', 'queue'],
   ['groups', 'Groups', 'group'],
   ['process', 'Process', 'process'],
   ['cluster', 'Cluster', 'cluster'],
@@ -83,7 +88,7 @@ function whyStale({ error, silentSeconds }: Live): string {
 
 function Page(): JSX.Element {
   const { view, params } = useRoute()
-  const live = useLiveSource(['', 'topics', 'groups'].includes(view))
+  const live = useLiveSource(['', 'topics', 'queues', 'groups'].includes(view))
   const [isUtc, setIsUtc] = useState(zone.isUtc)
   const chooseZone = (isUtc: boolean): void => {
     zone.isUtc = isUtc
@@ -91,7 +96,13 @@ function Page(): JSX.Element {
     remember(ZONE, isUtc ? 'utc' : 'local')
   }
   const [main, search] = [useRef<HTMLElement>(null), useRef<HTMLInputElement>(null)]
-  const place = JSON.stringify([view, params['topic'], params['group'], view === 'topic' ? '' : params['key']])
+  const place = JSON.stringify([
+    view,
+    params['topic'],
+    params['group'],
+    params['id'],
+    view === 'topic' ? '' : params['key'],
+  ])
   const firstPlace = useRef<string | undefined>(place)
   useEffect(() => {
     // Move the focus to the new view, as a page load would, for keyboard and screen reader users.
@@ -109,6 +120,10 @@ function Page(): JSX.Element {
   const concerns = live.value === undefined ? [] : concernsOf(live.value, live.cluster.value)
   const isStale = live.error !== undefined || live.silentSeconds > 0
   const isCluster = Boolean(live.cluster.value) || live.cluster.error?.code === 'FORBIDDEN'
+  const isHidden: Record<string, boolean> = {
+    cluster: !isCluster,
+    queues: !live.value?.topics.some(({ kind }) => kind === 'queue'),
+  }
   return (
     <LiveContext.Provider value={live}>
       <button type="button" class="skip" onClick={() => main.current!.focus()}>
@@ -123,7 +138,7 @@ function Page(): JSX.Element {
           Walrus
         </a>
         <nav aria-label="Sections">
-          {SECTIONS.filter(([name]) => name !== 'cluster' || isCluster).map(([name, label, icon]) => (
+          {SECTIONS.filter(([name]) => !isHidden[name]).map(([name, label, icon]) => (
             <a key={name} href={href(name)} aria-current={VIEWS.get(view)?.[1] === name ? 'page' : undefined}>
               <Icon name={icon} />
               {label}
@@ -138,7 +153,7 @@ function Page(): JSX.Element {
             name="key"
             required
             aria-label="Find a key"
-            placeholder="Find a key in every topic"
+            placeholder="Find a key or a job"
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}

@@ -18,6 +18,7 @@ const ICONS = {
   group:
     'M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M2.5 20a6.5 6.5 0 0 1 13 0M16 4.500a3.5 3.5 0 0 1 0 6M18.5 14.500a6.5 6.5 0 0 1 3 5.5',
   entities: 'M12 3l8 4.500v9L12 21l-8-4.500v-9zM4 7.500l8 4.5 8-4.500M12 12v9',
+  queue: 'M3 8h4v8H3zM10 8h4v8h-4zM17 12h4M19 10l2 2-2 2',
   letters: 'M3 6h18v12H3zM3 7l9 6.500L21 7',
   process: 'M7 7h10v10H7zM10 3v4M14 3v4M10 17v4M14 17v4M3 10h4M3 14h4M17 10h4M17 14h4',
   cluster: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01',

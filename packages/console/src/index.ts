@@ -18,6 +18,7 @@ export type { RecordFilter } from './records/filter.js'
 export type {
   FindOptions,
   FoundKey,
+  JobSighting,
   LetterSighting,
   RecordSighting,
   ReminderSighting,
@@ -28,6 +29,7 @@ export type {
   ShownVersion,
   Sighting,
 } from './records/find.js'
+export type { ShownJob } from './records/jobs.js'
 export type { OffsetRange, SearchOptions, SearchResult } from './records/search.js'
 export type { Shown, ShownRecord } from './records/shown.js'
 export type { ConsoleVerdict, MountOptions } from './server/handler.js'

@@ -10,7 +10,7 @@ import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from '../options/topic-settings.js'
 import { jsonWithTimes } from '../output/json-times.js'
-import { count, counted, lagNotes } from '../output/numbers.js'
+import { count, counted, lagNotes, queueNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -86,6 +86,7 @@ async function describeTopic(
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
+    for (const note of queueNotes(config.owner === 'queue' ? [name] : [])) stdout.line(note)
   }
   return EXIT_OK
 }

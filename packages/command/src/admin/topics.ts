@@ -6,7 +6,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 import { locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
-import { count, durabilityText } from '../output/numbers.js'
+import { count, durabilityText, queueNotes } from '../output/numbers.js'
 import { renderTable } from '../output/table.js'
 
 export function addTopics(program: Command, context: CommandContext, action: CommandAction): Command {
@@ -22,9 +22,17 @@ async function listTopics(options: CommonOptions, { stdout }: CommandContext): P
     options,
     async (walrus) => {
       const listed = []
-      for (const { name, partitions, codec, durability } of await walrus.topics()) {
+      for (const { name, partitions, codec, durability, owner } of await walrus.topics()) {
         const { records, bytes } = (await listedTopicStats(walrus, name)) ?? { records: 0, bytes: 0 }
-        listed.push({ name, partitions, codec, durability, records, bytes })
+        listed.push({
+          name,
+          partitions,
+          codec,
+          durability,
+          records,
+          bytes,
+          ...(owner === 'queue' && { isQueue: true }),
+        })
       }
       return listed
     },
@@ -40,6 +48,7 @@ async function listTopics(options: CommonOptions, { stdout }: CommandContext): P
       return [name, count(partitions), codec, durabilityText(durability), count(records), count(bytes)]
     })
     stdout.line(renderTable(head, rows, stdout))
+    for (const note of queueNotes(topics.filter(({ isQueue }) => isQueue).map(({ name }) => name))) stdout.line(note)
   }
   return EXIT_OK
 }

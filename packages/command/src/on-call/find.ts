@@ -78,6 +78,10 @@ const coverageText = ({ timeline, recordsSearched, topicsSearched, topics }: Fou
 function linesOf(sighting: Sighting): string[] {
   const head = `${timeText(sighting.timeMs)}  ${sighting.kind.padEnd(11)}  ${sighting.topic}`
   if (sighting.kind === 'reminder') return [`${head}  ${reminderText(sighting.reminder)}`]
+  if (sighting.kind === 'job') {
+    const { state, input, error } = sighting.job
+    return [`${head}  (${state})  ${shownText(input)}`, ...(error === undefined ? [] : [`${' '.repeat(26)}${error}`])]
+  }
   if (sighting.kind === 'scheduled')
     return [`${head}  id ${sighting.id}  ${recurringMark(sighting)}${shownText(sighting.value)}`]
   const { partition, offset, value, deadLetter, redriven } = sighting.record

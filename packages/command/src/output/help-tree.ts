@@ -9,7 +9,7 @@ const TEXT_PROTOCOL = `Text protocol of the original Walrus (for compatibility; 
 
 const SECTIONS: Record<string, readonly string[]> = {
   Records: ['ingest', 'read', 'stats', 'trim', 'kafka'],
-  'On call': ['console', 'find', 'dead-letters', 'redrive', 'discard', 'reminder', 'scheduled'],
+  'On call': ['console', 'find', 'queue', 'dead-letters', 'redrive', 'discard', 'reminder', 'scheduled'],
   Administration: ['topic', 'group', 'entity'],
   'Files and backups': ['verify', 'dump', 'backup', 'restore', 'store'],
   Clusters: ['serve', 'cluster', 'secret', 'token'],

@@ -32,6 +32,14 @@ export function durabilityText(durability: Durability): string {
   return typeof durability === 'string' ? durability : `synced every ${durability.everyMs} ms`
 }
 
+/** The lines to print below a table of topics, among which are these queues. */
+export const queueNotes = (queues: readonly string[]): string[] =>
+  queues.length === 0
+    ? []
+    : [
+        `A queue's records are not its jobs; see 'walrus queue list' for ${queues.length > 3 ? counted(queues.length, 'queue') : queues.join(', ')}`,
+      ]
+
 /** The lines to print below a table of groups. */
 export const lagNotes = (groups: readonly { lag: number }[]): string[] =>
   groups.some(({ lag }) => lag > 0) ? ['Lag is an upper bound, because offsets without a record count too'] : []

@@ -1,6 +1,6 @@
 // `walrus stats`: prints offsets, sizes and consumer lag, once or repeatedly.
 
-import type { TopicStats, Walrus } from '@walrus-log/actors'
+import type { TopicConfig, TopicStats, Walrus } from '@walrus-log/actors'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -11,7 +11,7 @@ import { existingTopic, locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
 import { parseCount, parseSeconds } from '../options/option-values.js'
 import { jsonWithTimes } from '../output/json-times.js'
-import { count, lagNotes } from '../output/numbers.js'
+import { count, lagNotes, queueNotes } from '../output/numbers.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
 import type { Sample } from './watch.js'
@@ -80,11 +80,22 @@ async function watchStats(
   )
 }
 
-async function topicStats(walrus: Walrus, name: string | undefined): Promise<TopicStats[]> {
-  if (name !== undefined) return [await (await existingTopic(walrus, name)).stats()]
+type MarkedStats = TopicStats & { isQueue?: true }
+
+const marked = (stats: TopicStats, { owner }: TopicConfig): MarkedStats =>
+  owner === 'queue' ? { ...stats, isQueue: true } : stats
+
+async function topicStats(walrus: Walrus, name: string | undefined): Promise<MarkedStats[]> {
+  if (name !== undefined) {
+    const topic = await existingTopic(walrus, name)
+    return [marked(await topic.stats(), topic.config)]
+  }
   const stats = []
-  for (const topic of await walrus.topics()) stats.push(await listedTopicStats(walrus, topic.name))
-  return stats.filter((each) => each !== undefined)
+  for (const config of await walrus.topics()) {
+    const listed = await listedTopicStats(walrus, config.name)
+    if (listed !== undefined) stats.push(marked(listed, config))
+  }
+  return stats
 }
 
 async function showStats(
@@ -127,6 +138,7 @@ async function showStats(
     )
   })
   stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${locationOf(options)}`)
+  for (const note of queueNotes(topics.filter(({ isQueue }) => isQueue).map(({ topic }) => topic))) stdout.line(note)
   if (store !== undefined)
     stdout.line(store === null ? 'store: the lag is unknown, because no process is writing' : lagText(store))
   const hasDeliveries = topics.some(({ groups }) => groups.some(({ deliveries }) => deliveries !== undefined))

@@ -5,7 +5,7 @@ import { Action, type Plan } from '../actions.js'
 import { call, type InputOf, useCall } from '../calls.js'
 import { count, counted } from '../format.js'
 import { EditLink } from '../forms.js'
-import { upTo } from '../live.js'
+import { failedByLink, upTo, useLive } from '../live.js'
 import { Await, Card, Heading, Key, Note, Preview, Table, Text, Time } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { RecordLink } from './records.js'
@@ -92,6 +92,7 @@ export function LetterActions({ choice, all = '' }: { choice: Choice; all?: stri
 
 export function LettersView({ topic = '', source, group, pattern }: Params): JSX.Element {
   const choice = { topic, source, group, pattern }
+  const overview = useLive().value
   const loaded = useCall('deadLetters', { ...choice, examineMax: EXAMINED_MAX }, 3000)
   return (
     <>
@@ -129,7 +130,7 @@ export function LettersView({ topic = '', source, group, pattern }: Params): JSX
                     >
                       <Text text={pattern} />
                     </a>,
-                    <a key="group" href={href('group', { topic: source, group })}>
+                    <a key="group" href={failedByLink(overview, source, group)}>
                       <Text text={group} />
                     </a>,
                     count(each),

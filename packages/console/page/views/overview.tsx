@@ -1,4 +1,4 @@
-// The overview, and the lists of all topics and groups.
+// The overview, and the lists of all topics, queues and groups.
 
 import type { JSX } from 'preact'
 import { Attention, concernsOf } from '../attention.js'
@@ -8,6 +8,7 @@ import { lettersOfGroup, type TopicSummary, upTo, useLive, VIEW_OF_KIND } from '
 import { Await, Badge, Card, Field, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { outputLinks } from './group.js'
+import { STATES } from './queues.js'
 
 export function OverviewView({ all }: Params): JSX.Element {
   const live = useLive()
@@ -141,7 +142,7 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
     }) => [
       <>
         <a href={href(VIEW_OF_KIND[kind], { topic: name })}>{name}</a>{' '}
-        {kind === 'entities' && <Badge tone="info">entities</Badge>}
+        {(kind === 'entities' || kind === 'queue') && <Badge tone="info">{kind}</Badge>}
         {backlog && <Badge>{count(backlog.messages)} waiting</Badge>}
         {letters && (
           <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>
@@ -153,9 +154,10 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
       ...[
         codec,
         count(partitions),
-        records === undefined ? '…' : count(records),
+        // Most of a queue's records are its own entries.
+        kind === 'queue' ? '–' : records === undefined ? '…' : count(records),
         storedBytes === undefined ? '…' : size(storedBytes),
-        rate(perSecond),
+        rate(kind === 'queue' ? undefined : perSecond),
         groups?.length ?? '…',
       ],
     ]}
@@ -164,6 +166,26 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
       Recurring records
     </a>
   </Filtered>
+)
+
+export const QueuesView = ({ filter }: Params): JSX.Element => (
+  <Filtered
+    view="queues"
+    title="Queues"
+    filter={filter}
+    head={['*Queue', '#Waiting', '#Delayed', '#Running', '#Done', '#Failed', '#Cancelled', '#Longest wait', '#Workers']}
+    items={(topics) => topics.filter(({ kind }) => kind === 'queue')}
+    textOf={({ name }) => name}
+    row={({ name, queue, error }) => [
+      <>
+        <a href={href('queue', { topic: name })}>{name}</a> {queue?.isPaused && <Badge tone="warning">paused</Badge>}
+        {error && <Badge tone="bad">cannot be read</Badge>}
+      </>,
+      ...(queue ? Object.values(queue.counts).map(count) : Object.keys(STATES).map(() => '…')),
+      queue?.counts.waiting ? duration(queue.waitingSeconds) : '–',
+      queue?.workers ? count(queue.workers.length) : '?',
+    ]}
+  />
 )
 
 export const GroupsView = ({ filter }: Params): JSX.Element => {

@@ -6,7 +6,7 @@ import type { OffsetRange, ShownRecord } from '../../dist/index.js'
 import { call, type InputOf, type Loaded, type OutputOf, settings, useCall, usePolling, useSearch } from '../calls.js'
 import { count, counted, position, size } from '../format.js'
 import { DecodeFailure, EditForm, SendForm } from '../forms.js'
-import { useLive } from '../live.js'
+import { failedByLink, useLive } from '../live.js'
 import {
   Await,
   Badge,
@@ -259,6 +259,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
 export function RecordView({ topic = '', partition, offset, edit }: Params): JSX.Element {
   const place = { topic, partition: Number(partition), offset: Number(offset) }
   const [failure, setFailure] = useState<Error>()
+  const overview = useLive().value
   const download = async (): Promise<void> => {
     const text = atob((await call('recordBytes', place)).base64 ?? '')
     const bytes = new Uint8Array(text.length).map((_zero, index) => text.charCodeAt(index))
@@ -304,7 +305,7 @@ export function RecordView({ topic = '', partition, offset, edit }: Params): JSX
                       <dd>
                         <Text text={letter.topic} /> <RecordLink topic={letter.topic} record={letter} />, after{' '}
                         {counted(letter.attempts, 'attempt')} by{' '}
-                        <a href={href('group', { topic: letter.topic, group: letter.group })}>
+                        <a href={failedByLink(overview, letter.topic, letter.group)}>
                           <Text text={letter.group} />
                         </a>
                       </dd>

@@ -8,6 +8,7 @@ import { Badge, Card, Failure, Heading, Icon, type IconName, Note, Preview, Text
 import { href, type Params } from '../route.js'
 import { ReminderCall, RunReminder } from './entities.js'
 import { LetterActions } from './letters.js'
+import { JobActions, JobLink, JobPreview, STATES } from './queues.js'
 import { RecordLink } from './records.js'
 import { ScheduledActions } from './scheduled.js'
 
@@ -17,11 +18,13 @@ const ICON_OF: Record<Sighting['kind'], IconName> = {
   'dead letter': 'letters',
   reminder: 'clock',
   scheduled: 'clock',
+  job: 'queue',
 }
 const SHOWN_MAX = 500
 
 function toneOf(sighting: Sighting): Tone {
   if (sighting.kind === 'dead letter') return sighting.isPending ? 'bad' : 'plain'
+  if (sighting.kind === 'job') return STATES[sighting.job.state][0]
   if (sighting.kind === 'reminder') return sighting.reminder.failures ? 'bad' : 'info'
   return sighting.kind === 'scheduled' ? 'info' : 'plain'
 }
@@ -36,7 +39,10 @@ function Entry({ sighting, name }: { sighting: Sighting; name: string }): JSX.El
       </span>
       <div class="stack">
         <span class="line wraps">
-          <strong>{kind[0].toUpperCase() + kind.slice(1)}</strong> in <a href={href('topic', { topic })}>{topic}</a>
+          <strong>{kind[0].toUpperCase() + kind.slice(1)}</strong> in{' '}
+          <a href={href(kind === 'job' ? 'queue' : 'topic', { topic })}>{topic}</a>
+          {kind === 'job' && <JobLink topic={topic} text={sighting.job.id} />}
+          {kind === 'job' && <Badge tone={toneOf(sighting)}>{sighting.job.state}</Badge>}
           {'record' in sighting && <RecordLink topic={topic} record={sighting.record} />}
           {'record' in sighting && sighting.record.redriven && <Badge tone="info">redriven</Badge>}
           {'waitingFor' in sighting && sighting.waitingFor.length > 0 && (
@@ -57,6 +63,8 @@ function Entry({ sighting, name }: { sighting: Sighting; name: string }): JSX.El
         )}
         {kind === 'reminder' ? (
           <ReminderCall reminder={sighting.reminder} />
+        ) : kind === 'job' ? (
+          <JobPreview job={sighting.job} />
         ) : (
           <Preview shown={kind === 'scheduled' ? sighting.value : sighting.record.value} />
         )}
@@ -64,6 +72,7 @@ function Entry({ sighting, name }: { sighting: Sighting; name: string }): JSX.El
       {kind === 'dead letter' && sighting.isPending && (
         <LetterActions choice={{ topic, partition: sighting.record.partition, offset: sighting.record.offset }} />
       )}
+      {kind === 'job' && <JobActions topic={topic} job={sighting.job} />}
       {kind === 'reminder' && <RunReminder topic={topic} reminder={{ ...sighting.reminder, key: name }} />}
       {kind === 'scheduled' && <ScheduledActions record={{ ...sighting, dueAt: at, isPaused }} />}
     </li>

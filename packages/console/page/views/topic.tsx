@@ -5,18 +5,20 @@ import { useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, rate, size } from '../format.js'
 import { useLive, VIEW_OF_KIND } from '../live.js'
-import { Await, Card, Figures, Heading, Table, Text } from '../parts.js'
+import { Await, Card, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { Records } from './records.js'
 
-/** An entity topic or a dead-letter topic has an extra tab, which comes first. */
+const OWN_TABS = { entities: 'Entities', 'dead letters': 'Dead letters', queue: 'Jobs' }
+
+/** An entity topic, a dead-letter topic or a queue has an extra tab, which comes first. */
 export function Tabs({ topic, current }: { topic: string; current: string }): JSX.Element {
   const kind = useLive().value?.topics.find(({ name }) => name === topic)?.kind ?? 'topic'
-  const own = current === 'letters' ? 'dead letters' : current === 'entities' ? 'entities' : kind
+  const own = current === 'letters' ? 'dead letters' : current === 'entities' || current === 'queue' ? current : kind
   const tabs = [
-    ...(own === 'topic' ? [] : [[VIEW_OF_KIND[own], own === 'entities' ? 'Entities' : 'Dead letters']]),
+    ...(own === 'topic' ? [] : [[VIEW_OF_KIND[own], OWN_TABS[own]]]),
     ['topic', own === 'entities' ? 'Events' : 'Records'],
-    ...(own === 'topic' ? [['scheduled', 'Scheduled']] : []),
+    ...(own === 'topic' || own === 'queue' ? [['scheduled', 'Scheduled']] : []),
     ['details', 'Details'],
   ]
   return (
@@ -55,6 +57,9 @@ export function DetailsView({ topic = '' }: Params): JSX.Element {
                 scheduled !== undefined && ['Scheduled', count(scheduled)],
               ]}
             />
+            {config.owner === 'queue' && (
+              <Note>These figures count jobs that are gone, and the queue's own entries.</Note>
+            )}
             <Chart title="Appends per second" topic={topic} read={({ rate }) => rate} />
             <Card title="Groups">
               <Table

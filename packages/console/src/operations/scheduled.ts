@@ -1,7 +1,7 @@
 // Operations on scheduled and recurring records.
 
 import type { ListScheduledOptions, PendingRecord, Topic } from '@walrus-log/actors'
-import { systemErrorCode } from '@walrus-log/core'
+import { refusesAppends, systemErrorCode } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import { decoderFor, showDecoded } from '../records/decode.js'
 import { type Shown, scheduleText, showBytes, showStored } from '../records/shown.js'
@@ -42,7 +42,7 @@ export const SCHEDULED_OPERATIONS = {
       const options = { ...query, signal }
       if (topic !== undefined) return listingOf(await existingTopic(walrus, topic), options, lengthMax, decode)
       const all: Required<ScheduledListing> = { count: 0, records: [], failures: [] }
-      const queue = (await walrus.topics()).filter(({ owner }) => owner == null).values()
+      const queue = (await walrus.topics()).filter(({ owner }) => !refusesAppends(owner)).values()
       const work = async (): Promise<void> => {
         for (const { name } of queue) {
           let opened: Topic<unknown> | undefined

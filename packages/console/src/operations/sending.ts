@@ -36,6 +36,7 @@ export const SENDING_OPERATIONS = {
       headers: headers && showValue(headers, DETAIL_LENGTH),
       value: await showDrafted(context, topic, drafted, { key, headers }),
       isCompacted: topic.config.cleanup === 'compact',
+      ...(topic.config.owner === 'queue' && { isJob: true }),
     }
   }),
   /** The log itself recognizes a repeat, by the `producerId`. So that also works after a restart, and in another process. */
@@ -55,7 +56,10 @@ export const SENDING_OPERATIONS = {
       }
       // `sendEncoded` reports no offset. After it, this is a duplicate, which stores nothing and returns the original's offset.
       const { offset } = await producer.append(appendable(drafted, codec), options)
-      return { partition, offset, isRepeat }
+      if (topic.config.owner !== 'queue') return { partition, offset, isRepeat }
+      // The record is stored, so a failure to ask must not fail the call.
+      const queue = await context.walrus.queue(topic.name, { mustExist: true }).catch(() => undefined)
+      return { partition, offset, isRepeat, isNewJob: await queue?.isNew(offset) }
     } catch (cause) {
       if (systemErrorCode(cause) !== 'PRODUCER_FENCED') throw cause
       const message = 'another request is sending the same record; send it again, which cannot append it twice'
@@ -121,6 +125,7 @@ async function writableTopic({ walrus }: Context, name: string): Promise<Topic<u
   const { config } = topic
   const all = config.owner === undefined ? await walrus.topics() : []
   const owner = ownerBySettings(config, (other) => all.find((each) => each.name === other))
+  if (owner === 'queue') return topic
   if (owner === undefined && (config.owner === null || !name.startsWith('journal.'))) return topic
   const message = `topic ${name} holds the state of actors, which a typed record could corrupt; send the actor a message instead`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })

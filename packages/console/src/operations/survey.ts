@@ -17,6 +17,7 @@ import { IN_FLIGHT_LIMIT_MAX, type MemberIdentity, REDRIVE_GROUP, systemErrorCod
 import { isOwnPart } from '../records/find.js'
 import { type Shown, showBytes } from '../records/shown.js'
 import { holdsLetters } from './letters.js'
+import { describeQueue, type QueueDescription } from './queues.js'
 
 export interface Overview {
   timeMs: number
@@ -28,7 +29,7 @@ export interface Overview {
 }
 
 export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 'codec'> {
-  kind: 'topic' | 'entities' | 'dead letters'
+  kind: 'topic' | 'entities' | 'dead letters' | 'queue'
   records?: number
   /** The size of the topic's segments after any compression, counting one replica. Omitted until it has been measured. */
   storedBytes?: number | undefined
@@ -45,6 +46,8 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
   }
   /** In a cluster: the messages that wait in an entity type's inbox. */
   backlog?: Backlog | undefined
+  /** A queue's `records` and `rate` also count the entries in which it stores its state. */
+  queue?: QueueDescription | undefined
   /** Why the last sample failed. */
   error?: string | undefined
 }
@@ -111,6 +114,8 @@ const MEASURING_MS = 300
 const SIZE_PAUSE_MS = 60_000
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
+/** How long a round waits for a queue. The first request replays its log, which takes a few seconds with a million jobs. */
+const QUEUE_ANSWER_MS = 5000
 /** The members of a group with less lag than this are not asked what they are running. */
 const ASKING_LAG_SECONDS = 5
 
@@ -168,7 +173,8 @@ export class Survey {
       const { name, partitions, codec, createdMs, owner } = config
       const known = this.#entries.get(name)
       if (known?.config.createdMs === createdMs) return known
-      const summary: TopicSummary = { name, partitions, codec, kind: owner === 'events' ? 'entities' : 'topic' }
+      const kind = owner === 'events' ? 'entities' : owner === 'queue' ? 'queue' : 'topic'
+      const summary: TopicSummary = { name, partitions, codec, kind }
       return { config, summary, counts: new Map(), forbidden: new Set(), countAfterMs: 0 }
     }
     this.#entries = new Map(configs.map((config) => [config.name, entryOf(config)]))
@@ -235,10 +241,12 @@ export class Survey {
       const groups = await entry.topic.groups()
       await this.#noteGroups(entry, groups)
       summary.backlog = entry.hasInbox ? await backlogOf(this.#walrus, summary.name) : undefined
-      await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
+      if (summary.kind === 'queue') summary.queue = await queueOf(this.#walrus, summary.name)
+      else await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
       summary.error = undefined
     } catch (error) {
       const code = systemErrorCode(error)
+      summary.queue = undefined
       if (code === 'UNKNOWN_TOPIC') this.#entries.delete(summary.name)
       // Do not report `FORBIDDEN`, so that a caller whose token may only describe a topic still sees the topic's size.
       else if (code !== 'FORBIDDEN') summary.error = (error as Error).message
@@ -320,6 +328,15 @@ async function runningOf({ topic, forbidden }: Entry, summary: GroupSummary): Pr
   }
 }
 
+async function queueOf(walrus: Walrus, name: string): Promise<QueueDescription> {
+  const signal = AbortSignal.timeout(QUEUE_ANSWER_MS)
+  try {
+    return await describeQueue(walrus, await walrus.queue(name, { mustExist: true, signal }), signal)
+  } catch (error) {
+    throw signal.aborted ? new Error(`the queue has not answered within ${QUEUE_ANSWER_MS / 1000} s`) : error
+  }
+}
+
 async function backlogOf(walrus: Walrus, type: string): Promise<Backlog | undefined> {
   const inbox = await walrus.topic<unknown>(`${type}.inbox`, { create: false })
   const group = (await inbox.groups()).find(({ group }) => group === 'entities')
@@ -344,9 +361,14 @@ const longestBlocked = (members: readonly GroupMember[]): GroupMember | undefine
   members.filter(({ blockedMs }) => blockedMs).sort((one, other) => other.blockedMs! - one.blockedMs!)[0]
 
 function weightOf({ summary }: Entry): number {
-  const { name, kind, groups = [], rate = 0, letters, reminders, backlog, error } = summary
+  const { name, kind, groups = [], rate = 0, letters, reminders, backlog, queue, error } = summary
   const isTroubled =
-    error !== undefined || letters?.pending || reminders?.failing || backlog || groups.some(({ lag }) => lag > 0)
+    error !== undefined ||
+    letters?.pending ||
+    reminders?.failing ||
+    backlog ||
+    queue?.counts.waiting ||
+    groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)
   return (isTroubled ? 8 : 0) + (rate > 0 ? 4 : 0) + (mayMatter ? 2 : 0) + (groups.length > 0 ? 1 : 0)

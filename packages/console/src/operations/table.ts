@@ -7,6 +7,7 @@ import { ENTITY_OPERATIONS } from './entities.js'
 import { GROUP_OPERATIONS } from './groups.js'
 import { LETTER_OPERATIONS } from './letters.js'
 import { type Context, type Operation, operation, optionalText } from './operation.js'
+import { QUEUE_OPERATIONS } from './queues.js'
 import { RECORD_OPERATIONS } from './records.js'
 import { SCHEDULED_OPERATIONS } from './scheduled.js'
 import { SENDING_OPERATIONS } from './sending.js'
@@ -21,6 +22,7 @@ export const OPERATIONS = {
   ...RECORD_OPERATIONS,
   ...SCHEDULED_OPERATIONS,
   ...GROUP_OPERATIONS,
+  ...QUEUE_OPERATIONS,
   ...LETTER_OPERATIONS,
   ...SENDING_OPERATIONS,
   ...ENTITY_OPERATIONS,

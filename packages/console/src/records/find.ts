@@ -1,10 +1,11 @@
-// Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity.
+// Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity or a job.
 
 import type { PendingReminder, StoredEntity, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
 import { checkOptions, REDRIVE_GROUP, shown, WalrusError } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
 import { decoderFor, showDecoded } from './decode.js'
+import { type ShownJob, showJob } from './jobs.js'
 import { callbackOption, searchTopic, signalOption } from './search.js'
 import { PREVIEW_LENGTH, type Shown, type ShownRecord, scheduleText, showStored, showValue } from './shown.js'
 
@@ -34,7 +35,7 @@ export type Sighting = {
   timeMs: number
   /** The topic in which it was found. */
   topic: string
-} & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting)
+} & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting | JobSighting)
 
 /** A record or an event in a timeline. */
 export interface RecordSighting {
@@ -78,6 +79,14 @@ export interface ScheduledSighting {
   value: Shown | null
 }
 
+/** A job in a timeline. */
+export interface JobSighting {
+  /** The job of a queue whose id is the key. Its time in the timeline is when it was added. */
+  kind: 'job'
+  /** The job. */
+  job: ShownJob
+}
+
 /** A reminder as plain data. */
 export type ShownReminder = Omit<PendingReminder, 'args'> & {
   /** The handler's arguments. */
@@ -118,7 +127,7 @@ export interface ShownEntity {
 export interface FoundKey {
   /** The key. */
   key: string
-  /** The key's records, dead letters, reminders and scheduled records, in time order. */
+  /** The key's records, dead letters, reminders, scheduled records and jobs, in time order. */
   timeline: Sighting[]
   /** The entities that have this key. */
   entities: ShownEntity[]
@@ -176,6 +185,14 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
     if (signal?.aborted) break
     try {
       const topic = await walrus.topic<unknown>(name, { create: false, signal })
+      if (owner === 'queue') {
+        // A queue's records are not searched, because most of them no longer say anything about its jobs.
+        await addJob(found, walrus, name, { lengthMax, decode, signal })
+        await addScheduled(found, topic, { limit, lengthMax, decode, signal })
+        found.topicsSearched++
+        onProgress?.(inOrder())
+        continue
+      }
       const before = found.recordsSearched
       const progressed = ({ searched }: { searched: number }): void => {
         found.recordsSearched = before + searched
@@ -246,6 +263,19 @@ async function addEntity(
   found.entities.push(entity)
   for (const reminder of entity.reminders)
     found.timeline.push({ at: reminder.at, timeMs: reminder.at, topic, kind: 'reminder', reminder })
+}
+
+async function addJob(
+  found: FoundKey,
+  walrus: Walrus,
+  topic: string,
+  { lengthMax, decode, signal }: FindOptions,
+): Promise<void> {
+  const queue = await walrus.queue(topic, { mustExist: true, signal })
+  const stored = await queue.stored(found.key, { signal })
+  if (stored === undefined) return
+  const job = await showJob(queue, stored, decode, lengthMax)
+  found.timeline.push({ at: job.addedAt, timeMs: job.addedAt, topic, kind: 'job', job })
 }
 
 async function addScheduled(

@@ -104,3 +104,36 @@ export async function runPipeline(walrus: Walrus, names: string[]): Promise<void
       .consumer(`to-${next.name}`, { follow: false })
       .transform(({ value }, tx) => void tx.append(next, value))
 }
+
+/**
+ * Creates the queue `reports` with one job in each state, whose id is that state's name. The running job hangs until it is aborted, and the
+ * failed one succeeds when it is retried.
+ */
+export async function startQueue(walrus: Walrus, atEnd: AtEnd = onTestFinished) {
+  const queue = await walrus.queue<{ n: number }, string>('reports', { concurrencyPerTenant: 2 })
+  const ending = new AbortController()
+  let hasFailed = false
+  const worker = queue.work(
+    async (_input, { id, signal, progress }) => {
+      if (id === 'failed' && !hasFailed) {
+        hasFailed = true
+        throw new Error('no <b>paper</b>\u001b[2J')
+      }
+      if (id !== 'running') return 'printed'
+      progress({ page: 3 })
+      await once(AbortSignal.any([signal, ending.signal]), 'abort')
+      throw new Error('aborted')
+    },
+    { retryMs: [], deadLetters: 'reports.dead' },
+  )
+  atEnd(async () => {
+    ending.abort()
+    await worker.close().catch(() => {})
+  })
+  for (const [n, id] of ['done', 'failed', 'running', 'waiting', 'cancelled'].entries())
+    await queue.add({ n }, { id, tenant: 'acme' })
+  await queue.add({ n: 5 }, { id: 'delayed', afterMs: DAY_MS })
+  await queue.cancel('cancelled')
+  await expect.poll(async () => (await queue.get('running'))?.progress).toEqual({ page: 3 })
+  return queue
+}

@@ -1,0 +1,104 @@
+// `walrus queue`, on a closed log and beside an application.
+
+import { expect, onTestFinished, test } from 'vitest'
+import { listenConsole, Walrus } from '../../../dist/index.js'
+import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { openLog, startQueue } from '../../console/test/support/logs.js'
+import { walrus } from './support/walrus-command.js'
+
+const ONE_EACH = { waiting: 1, delayed: 1, running: 1, done: 1, failed: 1, cancelled: 1 }
+
+function commandsOn(...place: string[]) {
+  const run = (line: string) => walrus([...line.split(' '), ...place])
+  const text = async (line: string): Promise<string> => {
+    const { stdout, stderr, code } = await run(line)
+    expect(code, stderr).toBe(0)
+    return stdout
+  }
+  return { run, text, json: async (line: string) => JSON.parse(await text(`${line} --json`)) }
+}
+
+async function showsAndChanges(application: Walrus, ...place: string[]): Promise<void> {
+  const queue = await startQueue(application)
+  const { json } = commandsOn(...place)
+  expect(await json('queue list')).toMatchObject({
+    queues: [{ queue: 'reports', counts: ONE_EACH, workers: [{ pid: process.pid, running: 1 }] }],
+  })
+  expect((await json('queue get reports running')).job.progress.text).toBe('{"page":3}')
+  expect(await json('queue pause reports')).toMatchObject({ isPaused: true })
+  expect(await json('queue retry reports failed')).toMatchObject({ retried: true })
+  expect(await json('queue cancel reports running')).toMatchObject({ cancelled: true })
+  expect(await json('queue clear reports delayed')).toMatchObject({ cleared: 1 })
+  await expect.poll(() => queue.counts()).toMatchObject({ waiting: 2, delayed: 0, cancelled: 2, isPaused: true })
+  await json('queue resume reports')
+  expect(await queue.result('failed')).toBe('printed')
+}
+
+test('it joins a shared log', async () => {
+  const dir = temporaryDirectory()
+  const application = await Walrus.open(dir, { shared: true })
+  onTestFinished(() => application.close())
+  await showsAndChanges(application, '--dir', dir)
+})
+
+test("it runs in an application's console", async () => {
+  const { walrus: application, dir } = await openLog()
+  const server = await listenConsole(application)
+  onTestFinished(() => server.close())
+  await showsAndChanges(application, '--dir', dir)
+})
+
+test('beside an application without a console, it reads the files, and changes nothing', async () => {
+  const { walrus: application, dir } = await openLog()
+  await startQueue(application)
+  const { run, text, json } = commandsOn('--dir', dir)
+  const described = await json('queue describe reports')
+  expect(described).toMatchObject({ counts: ONE_EACH, oldestRunning: { id: 'running', pid: null } })
+  expect(described.workers).toBeUndefined()
+  expect(await text('queue describe reports')).toMatch(
+    /reports( │ +1){6} │.*│ \? +│.*Workers are not stored.*Oldest running job: running.*concurrencyPerTenant 2/s,
+  )
+  expect(await text('queue jobs reports failed')).toMatch(
+    /^1 failed job in reports\nfailed .*attempts 1 .*paper.*\{"n":1\}\n$/,
+  )
+  expect(await text('queue get reports failed')).toMatch(
+    /tenant +acme\n.*\nstack +Error: no <b>paper<\/b>\\u001b\[2J\n +at /s,
+  )
+  expect(await text('queue get reports done')).toContain('result    "printed"')
+  expect(await text('find done')).toMatch(/job +reports +\(done\) +\{"n":0\}/)
+  expect(await run('queue pause reports')).toMatchObject({ code: 1, stderr: expect.stringContaining('listenConsole') })
+})
+
+test('on a closed log, it changes queues, reports what it did not do, and creates nothing', async () => {
+  const { walrus: application, dir } = await openLog()
+  await application.topic('plain')
+  await (await application.queue('q')).addAll(['a', 'b', 'c'].map((id) => ({ id, input: id })))
+  await application.close()
+  const { run, text, json } = commandsOn('--dir', dir)
+  expect(await run('queue jobs q waiting --limit 2')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('Only 2'),
+  })
+  expect(await text('queue cancel q a')).toBe('Cancelled job a of q\n')
+  expect(await text('queue clear q waiting')).toBe('Cleared 2 waiting jobs of q\n')
+  expect(await text('queue pause q')).toBe('Queue q is paused\n')
+  expect(await text('queue list')).toContain('q is paused')
+  for (const verb of ['get', 'cancel', 'retry'])
+    expect(await run(`queue ${verb} q b`)).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining('q has no'),
+    })
+  for (const line of ['describe typo', 'pause typo', 'clear typo done', 'cancel plain a'])
+    expect(await run(`queue ${line}`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/no queue.*there are: q/),
+    })
+  expect((await run('queue clear q running')).code).toBe(2)
+
+  for (const line of ['topics', 'stats']) {
+    expect((await json(line)).topics.map(({ isQueue }: { isQueue?: true }) => isQueue)).toEqual([undefined, true])
+    expect(await text(line)).toContain("A queue's records are not its jobs; see 'walrus queue list' for q")
+  }
+  expect(await text('topic describe q')).toContain('not its jobs')
+})

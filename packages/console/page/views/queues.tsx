@@ -1,0 +1,362 @@
+// A queue with its jobs in one state, and one job.
+
+import type { JSX } from 'preact'
+import type { ShownJob } from '../../dist/index.js'
+import { Action, type Plan } from '../actions.js'
+import { FULL, ownerName } from '../attention.js'
+import { call, type InputOf, type OutputOf, useCall } from '../calls.js'
+import { count, counted, duration } from '../format.js'
+import { DecodeFailure } from '../forms.js'
+import {
+  Await,
+  Badge,
+  Card,
+  Failure,
+  Field,
+  Figures,
+  Heading,
+  Note,
+  Preview,
+  Table,
+  Text,
+  Time,
+  type Tone,
+  Value,
+} from '../parts.js'
+import { href, type Params, submitTo } from '../route.js'
+import { Tabs } from './topic.js'
+
+type State = ShownJob['state']
+type Queue = OutputOf<'queue'>
+
+const POLL_MS = 2000
+/** An id may have thousands of characters. */
+const ID_SHOWN_MAX = 200
+
+/** Each state's tone, and the name of the time that a list shows. */
+export const STATES: Record<State, [tone: Tone, time: string]> = {
+  waiting: ['plain', 'Added'],
+  delayed: ['plain', 'Due'],
+  running: ['info', 'Started'],
+  done: ['good', 'Finished'],
+  failed: ['bad', 'Finished'],
+  cancelled: ['warning', 'Finished'],
+}
+
+const shortId = (id: string): string => (id.length > ID_SHOWN_MAX ? `${id.slice(0, ID_SHOWN_MAX)}…` : id)
+
+export const JobLink = ({ topic, text }: { topic: string; text: string }): JSX.Element => (
+  <a class="key" href={href('job', { topic, id: text })}>
+    <Text text={shortId(text)} />
+  </a>
+)
+
+const processOf = ({ host, pid }: { host: string | null; pid: number | null }): string =>
+  host === null || pid === null ? 'an unknown process' : ownerName({ member: { host, pid } })
+
+export function JobActions({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element | null {
+  if (state === 'done') return null
+  const name = (
+    <strong>
+      <Text text={shortId(id)} />
+    </strong>
+  )
+  const retrying = {
+    effect: <p>The job {name} will run again, with all its attempts.</p>,
+    run: async () =>
+      (await call('retryJob', { queue: topic, id })).retried
+        ? 'The job is waiting again.'
+        : 'The job was already retried, or removed.',
+  }
+  const cancelling = {
+    effect: (
+      <p>
+        The job {name} will not start again. If it is running, its signal aborts, and it is cancelled once its handler
+        has ended.
+      </p>
+    ),
+    run: async () =>
+      (await call('cancelJob', { queue: topic, id })).cancelled
+        ? 'The job is cancelled.'
+        : 'The job has already finished, or was removed.',
+  }
+  return state === 'failed' || state === 'cancelled' ? (
+    <Action label="Retry" title="Retry this job?" topic={topic} plan={() => retrying} />
+  ) : (
+    <Action
+      label="Cancel job"
+      dismissLabel="Keep job"
+      title="Cancel this job?"
+      topic={topic}
+      isDestructive
+      plan={() => cancelling}
+    />
+  )
+}
+
+function PauseAction({ queue, isPaused }: Queue): JSX.Element {
+  const label = isPaused ? 'Resume' : 'Pause'
+  const plan = {
+    effect: isPaused ? (
+      <p>The workers of {queue} start its waiting jobs again.</p>
+    ) : (
+      <p>
+        No job of {queue} starts until it is resumed, also after a restart. Running jobs continue, and jobs can be
+        added.
+      </p>
+    ),
+    run: async () => {
+      await call('pauseQueue', { queue, isPaused: !isPaused })
+      return `The queue is ${isPaused ? 'resumed' : 'paused'}.`
+    },
+  }
+  return <Action label={label} title={`${label} this queue?`} topic={queue} plan={() => plan} />
+}
+
+async function planClear(queue: string, state: InputOf<'clearQueue'>['state']): Promise<Plan> {
+  const { counts, end } = await call('queue', { queue })
+  if (counts[state] === 0) return { effect: `No job is ${state} any more.` }
+  return {
+    effect: (
+      <p>
+        <strong>{counted(counts[state], `${state} job`)}</strong> will be removed from {queue}, and their ids become
+        free. This cannot be undone.
+      </p>
+    ),
+    run: async () => `Cleared ${counted((await call('clearQueue', { queue, state, end })).cleared, 'job')}.`,
+  }
+}
+
+function Jobs({ topic, state }: { topic: string; state: State }): JSX.Element {
+  const loaded = useCall('jobs', { queue: topic, state, isBrief: true }, POLL_MS)
+  const { count: all = 0, jobs: { length } = [] } = loaded.value ?? {}
+  const which = STATES[state][1] === 'Finished' ? 'last' : 'first'
+  return (
+    <Card
+      title={`${state[0].toUpperCase()}${state.slice(1)} jobs`}
+      aside={
+        <span class="actions">
+          {all > length && `the ${which} ${count(length)} added, of ${count(all)}`}
+          {all > 0 && state !== 'running' && (
+            <Action
+              label="Clear"
+              title={`Clear the ${state} jobs?`}
+              topic={topic}
+              isDestructive
+              plan={() => planClear(topic, state)}
+            />
+          )}
+        </span>
+      }
+    >
+      <Await of={loaded}>
+        {({ jobs }) => (
+          <Table
+            isComplete={all <= length}
+            head={['Id', STATES[state][1], '#Attempts', '*Input', '']}
+            empty={`No job is ${state}.`}
+            rows={jobs.map((job) => [
+              <JobLink key="id" topic={topic} text={job.id} />,
+              <Time key="time" ms={job.finishedAt ?? job.startedAt ?? job.dueAt ?? job.addedAt} isRelative />,
+              count(job.attempts),
+              <span key="input" class="stack">
+                <JobPreview job={job} />
+              </span>,
+              <JobActions key="actions" topic={topic} job={job} />,
+            ])}
+          />
+        )}
+      </Await>
+    </Card>
+  )
+}
+
+export const JobPreview = ({ job: { input, error, progress, isDamaged } }: { job: ShownJob }): JSX.Element => (
+  <>
+    <Preview shown={input} absent={isDamaged ? 'damaged' : 'no input'} />
+    {progress && <Preview shown={progress} />}
+    {error !== undefined && (
+      <span class="error">
+        <Text text={error} />
+      </span>
+    )}
+  </>
+)
+
+const Facts = ({
+  facts,
+}: {
+  facts: [name: string, value: JSX.Element | string | false | undefined][]
+}): JSX.Element => (
+  <dl class="facts">
+    {facts.flatMap(([name, value]) =>
+      value ? [<dt key={name}>{name}</dt>, <dd key={`${name} value`}>{value}</dd>] : [],
+    )}
+  </dl>
+)
+
+function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element {
+  return (
+    <Card title="Workers" aside={workers && count(workers.length)}>
+      {oldest && (
+        <Facts
+          facts={[
+            ['Oldest running job', oldest.id === null ? 'damaged' : <JobLink topic={queue} text={oldest.id} />],
+            ['Started', <Time key="time" ms={oldest.startedAt} isRelative />],
+            ['In', <Text key="process" text={processOf(oldest)} />],
+          ]}
+        />
+      )}
+      <Table
+        isComplete
+        head={['*Worker', '#Running', '#Parallel']}
+        empty={workers ? 'The queue has no worker.' : 'Workers and progress are not stored in the files.'}
+        rows={(workers ?? []).map((worker) => [
+          <Text key="name" text={processOf(worker)} />,
+          count(worker.running),
+          count(worker.parallel),
+        ])}
+      />
+    </Card>
+  )
+}
+
+function Limits({ limits }: Queue): JSX.Element {
+  const { concurrency, concurrencyPerTenant, ratePerSecond, keepMs, keepFailedMs, keepMax } = limits
+  const kept = (ms: number | undefined): string =>
+    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(keepMax!)}`
+  return (
+    <Card title="Limits">
+      <Facts
+        facts={[
+          ['Running jobs', String(concurrency ?? 'no limit')],
+          ['Per tenant', String(concurrencyPerTenant ?? 'no limit')],
+          ['Starts per second', String(ratePerSecond ?? 'no limit')],
+          ['Done jobs', `kept ${kept(keepMs)}`],
+          ['Failed jobs', `kept ${kept(keepFailedMs)}`],
+        ]}
+      />
+    </Card>
+  )
+}
+
+export function QueueView({ topic = '', state: given = '' }: Params): JSX.Element {
+  const loaded = useCall('queue', { queue: topic }, POLL_MS)
+  const state = Object.hasOwn(STATES, given) ? (given as State) : 'waiting'
+  return (
+    <>
+      <Heading kind="Queue" title={topic}>
+        {loaded.value?.isPaused && <Badge tone="warning">paused</Badge>}
+        {loaded.value && <PauseAction {...loaded.value} />}
+      </Heading>
+      <Tabs topic={topic} current="queue" />
+      <Await of={loaded}>
+        {(queue) => (
+          <>
+            {queue.isFull && <Failure error={{ message: `The index is full. ${FULL}` }} />}
+            <Figures
+              figures={[
+                ['Waiting', count(queue.counts.waiting)],
+                ['Longest wait', queue.counts.waiting > 0 ? duration(queue.waitingSeconds) : '–'],
+                ['Running', count(queue.counts.running)],
+                ['Failed', count(queue.counts.failed), queue.counts.failed > 0 && 'bad'],
+              ]}
+            />
+            <Card>
+              <form
+                class="filters"
+                onSubmit={submitTo('job', { topic })}
+                onKeyDown={(event) => event.stopPropagation()}
+              >
+                <Field label="Find a job by its id" name="id" required autocapitalize="off" />
+                <button type="submit">Find</button>
+              </form>
+            </Card>
+            <nav class="tabs wraps" aria-label="States">
+              {Object.entries(queue.counts).map(([name, jobs]) => (
+                <a
+                  key={name}
+                  href={href('queue', { topic, state: name })}
+                  aria-current={name === state ? 'page' : undefined}
+                >
+                  {count(jobs)} {name}
+                </a>
+              ))}
+            </nav>
+            <Jobs topic={topic} state={state} />
+            <Workers {...queue} />
+            <Limits {...queue} />
+          </>
+        )}
+      </Await>
+    </>
+  )
+}
+
+function Job({ job }: { job: ShownJob }): JSX.Element {
+  const { state, attempts, tenant, priority, input, progress, result, error, stack } = job
+  const time = (ms: number | undefined): JSX.Element | false => ms !== undefined && <Time ms={ms} />
+  const values = {
+    Progress: progress,
+    Result: result,
+    Error: error !== undefined && ({ form: 'text', text: error } as const),
+    Stack: stack !== undefined && ({ form: 'text', text: stack } as const),
+  }
+  return (
+    <>
+      {job.isDamaged && <Failure error={{ message: "A part of this job is damaged. Run 'walrus verify'." }} />}
+      <Card>
+        <Facts
+          facts={[
+            [
+              'State',
+              <Badge key="state" tone={STATES[state][0]}>
+                {state}
+              </Badge>,
+            ],
+            ['Attempts', count(attempts)],
+            ['Tenant', tenant !== undefined && <Text text={tenant} />],
+            ['Priority', String(priority)],
+            ['Added', time(job.addedAt)],
+            ['Due', time(job.dueAt)],
+            ['Started', time(job.startedAt)],
+            ['Finished', time(job.finishedAt)],
+          ]}
+        />
+      </Card>
+      <Card title="Input">
+        <DecodeFailure shown={input} />
+        <Value shown={input} />
+      </Card>
+      {Object.entries(values).map(
+        ([title, shown]) =>
+          shown && (
+            <Card key={title} title={title}>
+              <Value shown={shown} />
+            </Card>
+          ),
+      )}
+    </>
+  )
+}
+
+export function JobView({ topic = '', id = '' }: Params): JSX.Element {
+  const loaded = useCall('job', { queue: topic, id }, POLL_MS)
+  return (
+    <>
+      <Heading
+        kind={
+          <>
+            Job of <a href={href('queue', { topic })}>{topic}</a>
+          </>
+        }
+        title={shortId(id)}
+      >
+        {loaded.value && <JobActions topic={topic} job={loaded.value} />}
+      </Heading>
+      <Await of={loaded}>
+        {(job) => (job ? <Job job={job} /> : <Note>No job has this id. It may have expired, or been cleared.</Note>)}
+      </Await>
+    </>
+  )
+}
