@@ -1,7 +1,7 @@
 /**
  * Follows docs/tutorial.md from top to bottom, as its reader does.
  *
- * - A `js` block is a whole file or an addition to one, as its first line says.
+ * - A `js` block is a whole file, an addition to one or a replacement for one line, as its first line says.
  * - An `sh` block is run. The installation is replaced by links, because scripts/test-install.mjs covers it.
  * - Each line of a `text` block must have been printed in one of the terminals. A printed line counts only once.
  * - The numbered list is carried out in Chromium, with the labels that it has in bold.
@@ -20,6 +20,7 @@ import { root } from '../prepare.mjs'
 
 const STEP = /^```(\w+)\n([^`]*(?:`[^`\n]+`[^`]*)*)^```$|((?:^\d\. .*\n)+)/gm
 const FILE = /^\/\/ (Add to the end of )?(\w+\.js)\n/
+const REPLACEMENT = /^\/\/ In (\w+\.js), replace the line with (\S+)\n/
 const SERVICE = 'node main.js'
 const CONSOLE = 'npx walrus console'
 
@@ -44,6 +45,9 @@ it.skipIf(!hasChromium)('every step of the tutorial prints what the page shows',
   expect(await Promise.all(refusals)).toEqual([400, 413])
   await shop.expectLines(['mailed the receipt for o6 to ada@example.com'])
   await shop.interrupt(`PORT=${ports[3001]} ${SERVICE}`)
+  expect(shop.unread, 'a resent order gets no second receipt').not.toContain(
+    'mailed the receipt for o2 to ada@example.com',
+  )
   expect(shop.unread.filter((line) => /Error|DeprecationWarning/.test(line))).toEqual([])
 })
 
@@ -58,9 +62,17 @@ class Shop {
   #query: string | undefined
 
   write(block: string): void {
+    const replacement = REPLACEMENT.exec(block)
+    if (replacement !== null) return this.#replaceLine(join(this.#cwd, replacement[1]), replacement[2], block)
     const [, isAddition, name] = FILE.exec(block) ?? expect.unreachable(`this block names no file:\n${block}`)
     const save = isAddition ? appendFileSync : writeFileSync
     save(join(this.#cwd, name), block)
+  }
+
+  #replaceLine(file: string, text: string, block: string): void {
+    const lines = readFileSync(file, 'utf8').split('\n')
+    expect(lines.filter((line) => line.includes(text))).toHaveLength(1)
+    writeFileSync(file, lines.map((line) => (line.includes(text) ? block : line)).join('\n'))
   }
 
   async run(command: string): Promise<void> {
