@@ -50,6 +50,8 @@ function replaceDate(realm: typeof globalThis): () => void {
   }
 }
 
+const UUID = 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'
+
 function install(): () => void {
   const real = { simulation: { ...simulation }, after: thisClock.after }
   const caller = (Reflect.get(globalThis, CALLER_REALM) as WeakRef<typeof globalThis> | undefined)?.deref()
@@ -58,6 +60,7 @@ function install(): () => void {
   const restoreDates = realms.map(replaceDate)
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
+  simulation.uuid = () => running() && UUID.replace(/x/g, () => Math.floor(running()!.random() * 16).toString(16))
   simulation.bind = (call) => {
     const thread = running()
     return thread === undefined ? call : () => context.run(thread, call)

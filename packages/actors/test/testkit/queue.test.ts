@@ -109,6 +109,14 @@ describe('on virtual time', () => {
       expect(await until(queue.result(id), 36_501 * DAY_MS)).toBe(36_500 * DAY_MS)
     }))
 
+  test('the seed determines the ids', async () => {
+    const idOf = (seed: number) =>
+      withTestKit(async ({ walrus }) => (await (await walrus.queue('jobs')).add(null)).id, { seed })
+    const [first, again, other] = await Promise.all([1, 1, 2].map(idOf))
+    expect(again).toBe(first)
+    expect(other).not.toBe(first)
+  })
+
   test('a queue that has trimmed its log keeps its oldest job through a crash', () =>
     withTestKit(async (kit) => {
       const queue = await kit.walrus.queue('jobs', { codec: 'utf8', keepMs: 0 })

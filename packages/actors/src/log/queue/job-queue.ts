@@ -8,6 +8,7 @@ import {
   unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
+import { simulation } from '../../runtime/simulation.js'
 import { readOnlyError } from '../shared/errors.js'
 import { signalOf } from '../shared/giving-up.js'
 import type { CallOptions, RecordOptions, TopicOptions } from '../shared/options.js'
@@ -145,7 +146,7 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 
   async #append(input: In, job: JobOptions, signal: AbortSignal | undefined): Promise<AddedJob> {
-    const { at, afterMs, id = randomUUID() } = job
+    const { at, afterMs, id = simulation.uuid() ?? randomUUID() } = job
     const dueMs = afterMs === undefined ? at : Date.now() + afterMs
     const headers = headersOf(job, dueMs === undefined ? undefined : Math.ceil(Number(dueMs)))
     const { offset } = await this.topic.append(input, { key: id, headers, signal })
