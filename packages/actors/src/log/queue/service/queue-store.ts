@@ -4,9 +4,11 @@ import {
   FREE,
   ID_HASH,
   NOTE_AT,
+  NOTE_BYTES,
   NUMBER,
   PAGE_ROWS,
   RECORD_AT,
+  RECORD_BYTES,
   RUNNING,
   STORED_ROW_BYTES,
   type TablePart,
@@ -318,8 +320,12 @@ export class QueueStore {
       return
     }
     for (const slot of lost) state.remove(slot)
+    let copiedBytes = 0
     for (const [number, record] of live) {
       const slot = table.slotOf(number)
+      // Small records can have large results. The next turn reads this step again, and copies the rest.
+      copiedBytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
+      if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) return
       const changed = state.changes.jobs.get(number)
       state.store(slot, changed === undefined ? await records.noteOf(number, table.double(slot, NOTE_AT)) : changed)
       this.#copies.set(number, record)
