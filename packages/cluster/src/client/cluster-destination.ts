@@ -9,7 +9,7 @@ import type {
 } from '@walrus-log/actors'
 import type { FollowReply } from '@walrus-log/actors/internal/log/shared/destination.js'
 import { refusedInDoubt } from '@walrus-log/actors/internal/log/shared/errors.js'
-import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
 import {
   hasJobs,
   type PendingQuery,
@@ -70,6 +70,7 @@ import { Heartbeats } from './heartbeats.js'
 import { LeaderCache, type PartitionRef } from './leader-cache.js'
 import { isTransient, NodeConnections } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
+import { QueueCalls, rethrowForQueue } from './queue-calls.js'
 import { mayChangeTopic } from './topic-changes.js'
 
 /** The delay before the first retry. It is short, because usually the lease has just moved to another node. */
@@ -82,9 +83,6 @@ const PACE_BYTES = 64 * 1024
 const PACE_MS_MAX = 5000
 /** How long the client falls back to `ends` after a node that runs an earlier release has refused `follow`. */
 const WITHOUT_FOLLOW_MS = 60_000
-
-/** A queue's service holds a `result` for less than this. */
-const RESULT_MS = 6000
 
 /** The leader of this partition is the group coordinator. */
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
@@ -128,8 +126,7 @@ export class ClusterDestination implements Destination {
   readonly #appends: AppendBatcher
   readonly #followerReads: FollowerReads
   readonly #reads: OpenReads
-  /** The takes and heartbeats in flight, with their workers. */
-  readonly #polls = new Map<QueueRequest, number>()
+  readonly #queues: QueueCalls
   #withoutFollowUntilMs = Number.NEGATIVE_INFINITY
   /** The sum of the delays that the waiting commits cause. */
   #paceMs = 0
@@ -153,6 +150,7 @@ export class ClusterDestination implements Destination {
     this.#appends = new AppendBatcher(machine, this.#connections, this.#leaders)
     this.#followerReads = new FollowerReads(machine)
     this.#reads = new OpenReads(machine, this.#leaders)
+    this.#queues = new QueueCalls((...args) => this.#callLeader(...args), timeoutMs)
   }
 
   missing(): readonly number[] {
@@ -216,11 +214,7 @@ export class ClusterDestination implements Destination {
       // Until a node has been reached, a timeout means that nothing was done.
       options.isChange = mayChangeTopic(name, request, create)
       return create ? node.openTopic(name, request) : openExistingTopic(node, name, request)
-    }).catch((cause) => {
-      // An earlier release refuses this owner.
-      const isTooOld = request.owner === 'queue' && /cannot have the owner/.test(cause.message)
-      throw isTooOld ? queuesUnknown(cause) : cause
-    })
+    }).catch(rethrowForQueue)
     const { partitions, createdMs } = config
     const ends = Array.from({ length: partitions }, (_, partition) => this.ends({ topic: name, createdMs, partition }))
     return { config, ends: await Promise.all(ends) }
@@ -532,31 +526,8 @@ export class ClusterDestination implements Destination {
     })
   }
 
-  /** A worker's polls wait without a time limit. They end if the leader loses its lease, or stops answering pings. */
-  async queue(request: QueueRequest): Promise<unknown> {
-    const { op, topic, createdMs } = request
-    const isPoll = op === 'take' || op === 'beat'
-    const options = { what: `a call of queue ${topic}`, isChange: isQueueChange(request), timeoutMs: this.timeoutMs }
-    if (isPoll) {
-      this.#polls.set(request, request.worker)
-      options.timeoutMs = Number.POSITIVE_INFINITY
-    } else if (op === 'leave') {
-      for (const [poll, worker] of this.#polls) if (worker === request.worker) this.#polls.delete(poll)
-      // Waiting longer is pointless, because the service removes a silent worker anyway.
-      options.timeoutMs = Math.min(SESSION_TIMEOUT_MS, this.timeoutMs)
-    } else if (op === 'result') options.timeoutMs += RESULT_MS
-    // A later service would not know that the worker has left, and would give it jobs.
-    const call: Call<unknown> = async (leader) => (isPoll && !this.#polls.has(request) ? null : leader.queue(request))
-    try {
-      // A heartbeat must not wait behind records.
-      return await this.#callLeader({ topic, createdMs, partition: 0 }, call, options, op !== 'beat')
-    } catch (cause) {
-      if (systemErrorCode(cause) !== 'UNKNOWN_MESSAGE' || !(cause as Error).message.includes("call 'queue'"))
-        throw cause
-      throw queuesUnknown(cause)
-    } finally {
-      this.#polls.delete(request)
-    }
+  queue(request: QueueRequest): Promise<unknown> {
+    return this.#queues.ask(request)
   }
 
   histories({ name, createdMs }: Pick<TopicConfig, 'name' | 'createdMs'>): Promise<History[]> {
@@ -653,9 +624,6 @@ export class ClusterDestination implements Destination {
     await this.#connections.close()
   }
 }
-
-const queuesUnknown = (cause: unknown): WalrusError =>
-  new WalrusError('UNKNOWN_MESSAGE', 'queues need a newer release of walrus; upgrade all nodes', { cause })
 
 function repeatedTooLong(remedy: string): WalrusError {
   const message = `the transaction may or may not have committed, because it got no answer for ${TRANSACTION_REPEAT_MS_MAX / 60_000} minutes; ${remedy}`

@@ -2,10 +2,12 @@ import {
   areRecordsWellFormed,
   batchBaseOffset,
   batchLength,
+  batchProducerId,
   batchRecordCount,
   batchRecordOffset,
   decodeRecords,
   encodeBatch,
+  QUEUE_PRODUCER_ID,
   Region,
   stampBatch,
   trimCommand,
@@ -28,7 +30,7 @@ export interface Values {
 
 /**
  * Calls `visit` with each record, in memory that it may retain. Returns the offset after the last batch. A malformed batch, which only an
- * earlier version can have stored, is skipped after a call of `onMalformed`.
+ * earlier version can have stored, is skipped after a call of `onMalformed`. A queue's entries are skipped too.
  */
 export function visitRecords(
   { bytes, first }: Batches,
@@ -40,6 +42,7 @@ export function visitRecords(
   let next = first
   for (let at = 0; at < bytes.length; at += batchLength(region, at)) {
     next = batchBaseOffset(region, at) + batchRecordCount(region, at)
+    if (batchProducerId(region, at) === QUEUE_PRODUCER_ID) continue
     if (!areRecordsWellFormed(region, at)) {
       onMalformed?.(batchBaseOffset(region, at), next)
       continue

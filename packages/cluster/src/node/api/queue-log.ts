@@ -2,7 +2,15 @@
 
 import type { ActorRef } from '@walrus-log/actors'
 import type { QueueBatches, QueueLog } from '@walrus-log/actors/internal/log/shared/queue.js'
-import { backoffMs, freeBytes, Region, systemErrorCode, unlessAborted } from '@walrus-log/core'
+import {
+  backoffMs,
+  CLUSTER_BATCH_BYTES_MAX,
+  freeBytes,
+  Region,
+  systemErrorCode,
+  unlessAborted,
+  WalrusError,
+} from '@walrus-log/core'
 import type { WriteHold } from '../../backup/write-hold.js'
 import { pause } from '../../machine.js'
 import type { ReplicaProtocol } from '../../replication/replica-calls.js'
@@ -130,6 +138,12 @@ export class ReplicatedQueueLog implements QueueLog {
 
   /** A committed record is always synced. */
   async append(batch: Uint8Array): Promise<number> {
+    // No frame could carry it to the followers, and the partition would be stuck.
+    if (batch.length > CLUSTER_BATCH_BYTES_MAX)
+      throw new WalrusError(
+        'RECORD_TOO_LARGE',
+        `an entry of ${batch.length} bytes is too large; report fewer results at once`,
+      )
     const lease = this.#lease
     const number = ++lease.submitted
     const append = this.#options.hold.gated(() => this.#ask((calls) => calls.appendEntry(lease.number, batch)))
