@@ -66,6 +66,7 @@ const STORIES = {
   securing: ['cluster/test/world/securing-story.ts', 'SecuringStory'],
   bank: ['cluster/test/applications/bank-story.ts', 'BankStory'],
   transactions: ['cluster/test/applications/transactions/transaction-story.ts', 'TransactionStory'],
+  queues: ['cluster/test/applications/queues/queue-story.ts', 'QueueStory'],
   kafka: ['cluster/test/kafka/simulation/kafka-story.ts', 'KafkaStory'],
   kafkaTransactions: ['cluster/test/kafka/simulation/kafka-story.ts', 'KafkaTransactionsStory'],
   store: ['store/test/simulation/protocol-story.ts', 'ProtocolStory'],

@@ -2,6 +2,7 @@
 
 import { BALANCING_RULES } from './rules/balancing.mjs'
 import { BANK_RULES } from './rules/bank.mjs'
+import { CLUSTER_QUEUE_RULES } from './rules/cluster-queues.mjs'
 import { CONSOLE_RULES } from './rules/console.mjs'
 import { DENIAL_RULES } from './rules/denials.mjs'
 import { DIRECT_RULES } from './rules/direct.mjs'
@@ -665,6 +666,7 @@ export const WORLD_RULES = [
   ...TOPIC_ADMIN_RULES,
   ...BANK_RULES,
   ...TRANSACTION_RULES,
+  ...CLUSTER_QUEUE_RULES,
   ...TRACING_RULES,
   ...ENTITY_VERSION_RULES,
   ...REMINDER_RULES,

@@ -1,7 +1,11 @@
 import type { JobQueue, QueueOptions, Walrus } from '@walrus-log/actors'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
+import type { Remote } from '@walrus-log/core'
+import type { NodeCalls } from '#cluster/net/calls/node-calls.js'
 import { seedsOf } from '../../programs/programs.js'
 import type { Ways } from '../../world/program.js'
 import { World, type WorldNode } from '../../world/world.js'
+import { WorldStore } from '../../world/world-store.js'
 import { SimulatedProcess, withProcesses } from '../simulated-process.js'
 
 export const QUEUE = 'jobs'
@@ -75,6 +79,24 @@ export class QueueScene {
     return { process, started, aborted, finish: () => this.run(process, async () => finish()) }
   }
 
+  /** Adds `count` duplicates of a job, so that the service writes checkpoints, copies jobs forward and trims. */
+  churn(count: number): Promise<void> {
+    return this.with(async (jobs) => {
+      for (let added = 0; added < count; added++) await jobs.add('x'.repeat(2000), { id: 'filler', afterMs: 1e9 })
+    })
+  }
+
+  /** Calls a node as a client in another language would. */
+  ask<Result>(node: WorldNode, call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result> {
+    return this.world.settled('the node answers', call(this.world.at(node)))
+  }
+
+  /** Adds the queue's name and time of creation to a request. */
+  request(operation: object): QueueRequest {
+    const { createdMs } = this.world.serving[0].node!.parts.catalog.topics.get(QUEUE)!
+    return { topic: QUEUE, createdMs, ...operation } as QueueRequest
+  }
+
   async partition(at = this.world.serving[0]) {
     const { topics } = await this.world.settled('the status', this.world.at(at).status())
     return topics.find(({ name }) => name === QUEUE)!.partitions[0]
@@ -90,10 +112,15 @@ export class QueueScene {
   }
 }
 
-export const queueStory = (nodes: number, run: (scene: QueueScene) => Promise<void>, ways: Partial<Ways> = {}) =>
+export const queueStory = (
+  nodes: number,
+  run: (scene: QueueScene) => Promise<void>,
+  { hasStore, ...ways }: Partial<Ways> & { hasStore?: boolean } = {},
+) =>
   withProcesses(async () => {
     const world = new World(1)
     Object.assign(world.ways, { leaseEntriesMax: 1_000_000 }, ways)
+    if (hasStore) new WorldStore(world)
     await world.grow(nodes)
     await world.pass(2000)
     await run(new QueueScene(world))

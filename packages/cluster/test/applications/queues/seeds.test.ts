@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { hasEnoughSeeds, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { maybeSecured, runStory } from '../../world/run-story.js'
+import { QueueStory } from './queue-story.js'
+
+const SEEDS = 12
+
+test('a queue on a cluster loses no job, and repeats none of a sound worker, while applications and nodes fail', async () => {
+  const usual = { from: 1, seeds: SEEDS, only: 'queues/seeds' }
+  const { failed, counts } = await runSeeds(usual, async (seed, counts, trace) => {
+    await runStory((say) => maybeSecured(seed, new QueueStory(seed, say)), counts, trace)
+  })
+  expect(failed).toEqual([])
+  if (hasEnoughSeeds(counts, SEEDS)) expect(counts.faults.get('(trimmed queues)')).toBeGreaterThan(0)
+})
