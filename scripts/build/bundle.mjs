@@ -24,6 +24,7 @@ const SHARED_ENTRIES = [
   'log/shared/schedule.js',
   'log/queue/service/queue-services.js',
   'log/shared/queue.js',
+  'log/shared/queue-stats.js',
   'log/transaction/coordinator.js',
   'log/transaction/closed-batches.js',
   'log/host/event-warnings.js',

@@ -1,7 +1,8 @@
 // `walrus queue`, on a closed log and beside an application.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { listenConsole, Walrus } from '../../../dist/index.js'
+import { Cluster, listenConsole, Walrus } from '../../../dist/index.js'
+import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { openLog, startQueue } from '../../console/test/support/logs.js'
 import { walrus } from './support/walrus-command.js'
@@ -24,6 +25,7 @@ async function showsAndChanges(application: Walrus, ...place: string[]): Promise
   expect(await json('queue list')).toMatchObject({
     queues: [{ queue: 'reports', counts: ONE_EACH, workers: [{ pid: process.pid, running: 1 }] }],
   })
+  expect((await application.inspect()).log?.queues).toMatchObject([{ counts: ONE_EACH, workers: 1 }])
   expect((await json('queue get reports running')).job.progress.text).toBe('{"page":3}')
   expect(await json('queue pause reports')).toMatchObject({ isPaused: true })
   expect(await json('queue retry reports failed')).toMatchObject({ retried: true })
@@ -39,6 +41,15 @@ test('it joins a shared log', async () => {
   const application = await Walrus.open(dir, { shared: true })
   onTestFinished(() => application.close())
   await showsAndChanges(application, '--dir', dir)
+})
+
+test('it works on a cluster', { tags: 'deep' }, async () => {
+  const nodes = new NodeProcesses()
+  await nodes.start(1)
+  const application = await Cluster.connect(nodes.addresses())
+  onTestFinished(() => application.close())
+  await showsAndChanges(application, '--cluster', nodes.addresses()[0])
+  expect((await commandsOn('--cluster', nodes.addresses()[0]).run('queue pause typo')).code).toBe(2)
 })
 
 test("it runs in an application's console", async () => {

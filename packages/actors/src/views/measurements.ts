@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
-import { LOG_PATH, type QueueStats } from '../log/shared/stats.js'
+import { QUEUE_METRICS } from '../log/shared/queue-stats.js'
+import { LOG_PATH } from '../log/shared/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 
 /** An `ActorSystem`, or a `Walrus` with its actors. */
@@ -20,24 +21,6 @@ export interface Measurement {
   value: number
   labels: Record<string, string | number>
 }
-
-/** A cluster node reports these too. */
-export const QUEUE_METRICS: readonly (Metric & { of(stats: QueueStats): Measurement[] })[] = [
-  {
-    ...{ name: 'walrus_queue_jobs', help: 'Jobs, by queue and state', isCounter: false },
-    of: ({ queue, counts }) => Object.entries(counts).map(([state, value]) => ({ value, labels: { queue, state } })),
-  },
-  ...(
-    [
-      ['walrus_queue_waiting_seconds', 'Age of the oldest waiting job', 'waitingSeconds'],
-      ['walrus_queue_workers', 'Workers in all processes', 'workers'],
-      ['walrus_queue_paused', '1 if the queue is paused', 'isPaused'],
-    ] as const
-  ).map(([name, help, field]) => ({
-    ...{ name, help, isCounter: false },
-    of: (stats: QueueStats) => [{ value: Number(stats[field]), labels: { queue: stats.queue } }],
-  })),
-]
 
 /** The names follow Prometheus' conventions: the unit comes last, and counters end in `_total`. */
 export const METRICS: readonly Metric[] = [
@@ -90,7 +73,7 @@ export const METRICS: readonly Metric[] = [
   { name: 'walrus_group_retrying_records', help: 'Records that wait for a retry', isCounter: false },
   { name: 'walrus_group_failed_tries_total', help: 'Failed delivery attempts', isCounter: true },
   { name: 'walrus_group_dead_letters_total', help: 'Records that went to the dead letters', isCounter: true },
-  ...QUEUE_METRICS,
+  ...QUEUE_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
 ]
 
 /** Inspects the system. A closed system has no measurements, and must not break the collection of other metrics. */

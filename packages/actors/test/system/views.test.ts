@@ -5,7 +5,7 @@ import {
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
 import { Gauge, type OpenMetricsContentType, Registry } from 'prom-client'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { actorMetrics, observeActors } from '#actors/index.js'
 import { measureQueues } from '#actors/log/shared/queue-stats.js'
 import { measurementsOf } from '#actors/views/measurements.js'
@@ -103,6 +103,13 @@ describe('the metrics of an actor system', () => {
       return topic === 'silent' ? new Promise(() => {}) : { counts: [], waitingSinceMs: null, workers: [] }
     })
     expect(measured).toMatchObject([{ queue: 'sound', waitingSeconds: 0 }])
+  })
+
+  test('do not ask again for a queue that the client may not read', async () => {
+    const topics = [{ name: 'mails', createdMs: 1, owner: 'queue' } as const]
+    const ask = vi.fn(() => Promise.reject(Object.assign(new Error('no right'), { code: 'FORBIDDEN' })))
+    for (let scrape = 0; scrape < 2; scrape++) expect(await measureQueues(topics, ask)).toEqual([])
+    expect(ask).toHaveBeenCalledTimes(1)
   })
 
   test('omit the counters of an unresponsive thread, which would otherwise appear to reset', async () => {

@@ -2,6 +2,7 @@
 
 import { promises as files } from 'node:fs'
 import { actorMetrics } from '@walrus-log/actors'
+import { measureQueues, QUEUE_METRICS } from '@walrus-log/actors/internal/log/shared/queue-stats.js'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'
 import type { AdmissionReport } from '../net/access/admission.js'
@@ -11,6 +12,7 @@ import type { ReplicaStatus } from '../replication/replica-calls.js'
 import type { CertificateExpiry } from '../security/own-certificates.js'
 import type { AckLatency } from './ack-latency.js'
 import type { GroupApi, GroupProgress } from './api/groups.js'
+import type { Dispatcher } from './dispatch.js'
 import type { KafkaListener } from './kafka/listener.js'
 import type { PartDependencies } from './part.js'
 import type { DataThreads } from './threads/data-threads.js'
@@ -31,7 +33,8 @@ export interface NodeMetric {
   values: Value[]
 }
 
-export interface MetricSources extends PartDependencies<'replicas' | 'isAlive' | 'pools'> {
+export interface MetricSources extends PartDependencies<'replicas' | 'isAlive' | 'pools' | 'catalog'> {
+  dispatcher: Dispatcher
   system: Actors
   threads: DataThreads
   waits: AckLatency
@@ -55,6 +58,7 @@ export async function measureNode(measured: MetricSources): Promise<NodeMetric[]
     ofKafka,
     ofSecurity,
     ofGroups,
+    ofQueues,
     ofTransactions,
     ofRaft,
     ofMembers,
@@ -200,6 +204,20 @@ async function ofGroups({ groups }: MetricSources): Promise<NodeMetric[]> {
     each('walrus_group_failed_tries_total', 'Failed delivery attempts', 'failed'),
     each('walrus_group_dead_letters_total', 'Records that went to the dead letters', 'deadLetters'),
   ]
+}
+
+/** Measures the queues that this node leads. */
+async function ofQueues({ node, catalog, dispatcher, machine }: MetricSources): Promise<NodeMetric[]> {
+  const led = [...catalog.topics].filter(
+    ([name, { settings }]) =>
+      settings?.owner === 'queue' && catalog.chains.get(catalog.keyOf(name, 0))?.at(-1)?.holder === node,
+  )
+  const queues = await measureQueues(
+    led.map(([name, { createdMs }]) => ({ name, createdMs, owner: 'queue' })),
+    async (request) => dispatcher.parts.methods.queue!(request),
+    () => machine.dateMs(),
+  )
+  return QUEUE_METRICS.map(({ name, help, of }) => metric(name, help, queues.flatMap(of)))
 }
 
 async function ofTransactions({ groups }: MetricSources): Promise<NodeMetric[]> {

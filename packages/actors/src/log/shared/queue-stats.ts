@@ -1,12 +1,41 @@
 // The figures of queues, for metrics and the console.
 
-import type { TopicConfig } from '@walrus-log/core'
+import { systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import { withinDeadline } from '../../runtime/deadline.js'
 import type { QueueRequest, SentStatus } from './queue.js'
 import type { QueueStats } from './stats.js'
 
 /** A queue that replays its log, or has no leader, must not delay the other metrics for longer. */
 const ANSWER_MS = 2000
+
+type Measurable = Pick<TopicConfig, 'name' | 'createdMs' | 'owner'>
+
+/** The queues that this client may not read. Asking at every scrape would set off the cluster's alert for refusals. */
+const forbidden = new WeakSet<Measurable>()
+
+interface QueueMetric {
+  name: string
+  help: string
+  of(stats: QueueStats): { value: number; labels: Record<string, string> }[]
+}
+
+const gauge = (name: string, help: string, field: 'waitingSeconds' | 'workers' | 'isPaused'): QueueMetric => ({
+  name,
+  help,
+  of: (stats) => [{ value: Number(stats[field]), labels: { queue: stats.queue } }],
+})
+
+/** The gauges that both applications and nodes report. */
+export const QUEUE_METRICS: readonly QueueMetric[] = [
+  {
+    name: 'walrus_queue_jobs',
+    help: 'Jobs, by queue and state',
+    of: ({ queue, counts }) => Object.entries(counts).map(([state, value]) => ({ value, labels: { queue, state } })),
+  },
+  gauge('walrus_queue_waiting_seconds', 'Age of the oldest waiting job', 'waitingSeconds'),
+  gauge('walrus_queue_workers', 'Workers in all processes', 'workers'),
+  gauge('walrus_queue_paused', '1 if the queue is paused', 'isPaused'),
+]
 
 export function queueStatsOf(queue: string, status: SentStatus, nowMs: number): QueueStats {
   const [waiting, delayed, running, done, failed, cancelled] = status.counts
@@ -22,16 +51,21 @@ export function queueStatsOf(queue: string, status: SentStatus, nowMs: number): 
 
 /** Asks the queues among `topics`, which starts their services. Omits those that fail or answer late, and never rejects. */
 export async function measureQueues(
-  topics: readonly (TopicConfig | Promise<TopicConfig>)[],
+  topics: readonly (Measurable | Promise<Measurable>)[],
   ask: (request: QueueRequest<'status'>) => Promise<unknown>,
+  dateMs: () => number = Date.now,
 ): Promise<QueueStats[]> {
   const measured: QueueStats[] = []
-  const measure = async (config: TopicConfig | Promise<TopicConfig>): Promise<void> => {
-    const { name: topic, createdMs, owner } = await config
-    if (owner !== 'queue') return
-    const status = (await ask({ op: 'status', topic, createdMs })) as SentStatus
-    measured.push(queueStatsOf(topic, status, Date.now()))
+  const measure = async (config: Measurable): Promise<void> => {
+    const { name: topic, createdMs, owner } = config
+    if (owner !== 'queue' || forbidden.has(config)) return
+    try {
+      const status = (await ask({ op: 'status', topic, createdMs })) as SentStatus
+      measured.push(queueStatsOf(topic, status, dateMs()))
+    } catch (error) {
+      if (systemErrorCode(error) === 'FORBIDDEN') forbidden.add(config)
+    }
   }
-  await withinDeadline(Promise.allSettled(topics.map(measure)), ANSWER_MS)
+  await withinDeadline(Promise.allSettled(topics.map(async (config) => measure(await config))), ANSWER_MS)
   return measured.toSorted((one, other) => (one.queue < other.queue ? -1 : 1))
 }
