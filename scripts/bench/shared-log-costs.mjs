@@ -1,6 +1,7 @@
 // Counts what one job costs all processes of a shared log, and prints it as JSON: `node shared-log-costs.mjs BUILD WORKLOAD`.
 //
 // This process appends a job and handles it. In `shared-job` a child process owns the log, and in `owner-job` this one does.
+// `queue-job` is like `shared-job`, with a queue's job that has an id and a result.
 // Each job starts when the log is quiet, so it wakes every thread on its way, and shares no message, sync or commit with another job.
 
 import { fork } from 'node:child_process'
@@ -61,15 +62,39 @@ async function startOwner(directory) {
   }
 }
 
+/** @typedef {Awaited<ReturnType<typeof open>>} Log */
+
+/** @param {Log} walrus @param {() => void} handle */
+async function consume(walrus, handle) {
+  const topic = await walrus.topic('jobs', { codec: 'json', partitions: PARTITIONS })
+  const consumer = topic.consumer('workers')
+  const ended = consumer.each(handle, { parallel: 100 })
+  return {
+    add: (/** @type {number} */ job) => topic.append({ job }),
+    stop: () => Promise.all([consumer.close(), ended]),
+  }
+}
+
+/** @param {Log} walrus @param {() => void} handle */
+async function work(walrus, handle) {
+  const queue = await walrus.queue('jobs')
+  const worker = queue.work(
+    ({ job }) => {
+      handle()
+      return job
+    },
+    { parallel: 100 },
+  )
+  return { add: (/** @type {number} */ job) => queue.add({ job }, { id: `${job}` }), stop: () => worker.close() }
+}
+
 async function measure() {
   const directory = fs.mkdtempSync(join(tmpdir(), 'walrus-costs-'))
   process.on('exit', () => fs.rmSync(directory, { recursive: true, force: true }))
-  const owner = name === 'shared-job' ? await startOwner(directory) : undefined
+  const owner = name === 'owner-job' ? undefined : await startOwner(directory)
   const walrus = await open(directory)
-  const topic = await walrus.topic('jobs', { codec: 'json', partitions: PARTITIONS })
   let onHandled = () => {}
-  const consumer = topic.consumer('workers')
-  const ended = consumer.each(() => onHandled(), { parallel: 100 })
+  const jobs = await (name === 'queue-job' ? work : consume)(walrus, () => onHandled())
 
   /** Returns the counts of both processes, once they have stopped rising. */
   async function countsWhenQuiet() {
@@ -84,10 +109,10 @@ async function measure() {
   const totals = []
   for (let job = 0; job < WARM_UP_JOBS + JOBS; job++) {
     const handled = new Promise((resolve) => (onHandled = () => resolve(undefined)))
-    await Promise.all([topic.append({ job }), handled])
+    await Promise.all([jobs.add(job), handled])
     totals.push(await countsWhenQuiet())
   }
-  await Promise.all([consumer.close(), ended])
+  await jobs.stop()
   await walrus.close()
   await owner?.stop()
   return totals.slice(WARM_UP_JOBS - 1)

@@ -13,5 +13,5 @@ test.each(Object.keys(SHARED_LOG_BUDGETS))('one job of the workload %s stays wit
   expect(overBudget(name, costs)).toEqual([])
   // No job can cost less, so lower counts mean that the counters miss a thread or a process.
   expect(costs.syncs).toBeGreaterThanOrEqual(1)
-  expect(costs.socketMessages).toBeGreaterThanOrEqual(name === 'shared-job' ? 2 : 0)
+  expect(costs.socketMessages).toBeGreaterThanOrEqual(name === 'owner-job' ? 0 : 2)
 })

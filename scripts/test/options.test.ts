@@ -19,7 +19,7 @@ it('a script lists its options with --help, and rejects an unknown option with a
 
 it('budgets.mjs rejects an unknown workload before it measures anything', () => {
   const stderr =
-    'Unknown workload asks; choose from send, append, topic-append, read, each, ask, subscription, shared-job, owner-job\n'
+    'Unknown workload asks; choose from send, append, topic-append, read, each, ask, subscription, shared-job, owner-job, queue-job\n'
   expect(run('bench/budgets.mjs', 'send', 'asks')).toEqual({ status: 2, stdout: '', stderr })
 })
 
