@@ -44,6 +44,8 @@ export class JobRun {
   readonly job: number
   /** Of the take that was granted the job. */
   readonly sequence: number
+  /** See `Grant`. */
+  readonly mark: number
   /** In msgpack. */
   progress: Uint8Array | undefined
   hasOutcome = false
@@ -57,6 +59,7 @@ export class JobRun {
   constructor(host: RunHost, grant: Grant, sequence: number) {
     this.job = grant[0]
     this.sequence = sequence
+    this.mark = grant[4]
     this.#host = host
     this.#grant = grant
     this.#headers = headersOf(grant[3]?.[2] ?? null)

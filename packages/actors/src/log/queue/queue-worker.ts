@@ -90,7 +90,7 @@ export class QueueWorker {
       onProgress: (run) => this.#noteProgress(run),
       onOutcome: (run, kind, delayMs, note) => {
         if (this.#runs.get(run.job) !== run) return
-        this.#outcomes.push([run, [run.job, run.sequence, kind, delayMs, note]])
+        this.#outcomes.push([run, [run.job, run.sequence, kind, delayMs, note, run.mark]])
         this.#reportSoon()
       },
     }

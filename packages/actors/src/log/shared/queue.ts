@@ -55,13 +55,16 @@ export type JobNote = Uint8Array | [error: string, stack: string | null] | null
 
 export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | null, value: Uint8Array | null]
 
-/** One start of a job. `record` is null if it is damaged. */
-export type Grant = [job: number, tries: number, crashes: number, record: JobRecord | null]
+/**
+ * One start of a job. `record` is null if it is damaged. The outcome repeats `mark`, which is derived from the job's id: if the log loses its end, an
+ * offer can give another job the same number and lease.
+ */
+export type Grant = [job: number, tries: number, crashes: number, record: JobRecord | null, mark: number]
 
 /** `release` returns the job without blame. */
 export type OutcomeKind = 'done' | 'failed' | 'retry' | 'postpone' | 'release'
 /** `sequence` is that of the take that was granted the job. */
-export type Outcome = [job: number, sequence: number, kind: OutcomeKind, delayMs: number, note: JobNote]
+export type Outcome = [job: number, sequence: number, kind: OutcomeKind, delayMs: number, note: JobNote, mark?: number]
 
 /** A worker's complete state. It waits until there is news. */
 export interface TakeRequest {

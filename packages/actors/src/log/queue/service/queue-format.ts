@@ -20,6 +20,10 @@ const VERSION = 1
 /** What a record takes beside its key, headers and value. */
 const RECORD_OVERHEAD_BYTES = 24
 
+/** Replaces a damaged note in a job's copy. */
+export const LOST_NOTE = false
+export type StoredNote = JobNote | typeof LOST_NOTE
+
 /** A job's new state. A row without a `note` keeps the earlier one. A `copy` replaces the job's record, so that the log can be trimmed. */
 export type Row = [
   job: number,
@@ -28,11 +32,11 @@ export type Row = [
   crashes: number,
   timeMs: number,
   lease: Lease | null,
-  note?: JobNote,
+  note?: StoredNote,
   copy?: JobRecord,
 ]
 
-/** Starts the first job at or after the entry's `seen` under this lease, unless the job is delayed or a later entry follows. */
+/** Starts the first job at or after the entry's `seen` under this lease, unless it is delayed, its id is taken, its tenant is full or a later entry follows. */
 export type Offer = [worker: number, process: number, sequence: number]
 
 /** The queue as of an entry. Only the last entry's counts. */
@@ -82,8 +86,9 @@ export function decodeEntry(key: Uint8Array, offset: number): Entry {
   return { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates }
 }
 
-export const noteBytes = (note: JobNote): number =>
-  Array.isArray(note) ? note[0].length + (note[1]?.length ?? 0) : (note?.length ?? 0)
+/** If this were less than half of the stored size, cleaning would never end. */
+export const noteBytes = (note: StoredNote): number =>
+  Array.isArray(note) ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') : note ? note.length : 0
 
 const NO_HEADERS: Record<string, unknown> = {}
 
@@ -122,7 +127,7 @@ export function idOf(offset: number, key: Buffer | null, headers: Record<string,
 export function newJobOf(number: number, record: JobRecord, headers: Record<string, unknown>): NewJob {
   const [id, timestampMs, packed, value] = record
   const { tenant, priority = 0, dueAt } = jobHeaderOf(headers)
-  const bytes = RECORD_OVERHEAD_BYTES + id.length + (packed?.length ?? 0) + (value?.length ?? 0)
+  const bytes = RECORD_OVERHEAD_BYTES + Buffer.byteLength(id) + (packed?.length ?? 0) + (value?.length ?? 0)
   const isRedriven = REDRIVEN_HEADER in headers
   return { number, idHash: hashOfId(id), tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven }
 }

@@ -20,8 +20,8 @@ export class QueueReader {
   readonly #inOrder = inOrder()
   readonly #onDamage: (from: number, to: number) => void
   #replay: QueueReplay | undefined
-  /** The records that were dropped as duplicates, although no entry has called them that yet. */
-  #dropped: number[] = []
+  /** The records whose ids were taken, and about which no entry has decided yet. */
+  #guesses: [job: number, isDuplicate: boolean][] = []
 
   constructor(log: ReadableLog, onDamage: (from: number, to: number) => void = () => {}) {
     this.#log = log
@@ -44,12 +44,16 @@ export class QueueReader {
     const end = await this.#log.end()
     const known = this.#replay
     const canFollow = known !== undefined && known.next >= this.#log.first && known.next <= end && !known.table.isSparse
-    const from = known?.next
+    const [from, entryAt] = [known?.next, known?.entryAt]
     if (canFollow) await known.follow(end)
-    // The service admits such a record if it has removed the earlier job first.
-    const isRight = canFollow && this.#dropped.every((job) => job >= known.head.seen || known.duplicates.has(job))
+    // The service may have removed or revived the earlier job first.
+    const isRight =
+      canFollow &&
+      this.#guesses.every(([job, isDuplicate]) =>
+        job < known.head.seen ? known.duplicates.has(job) === isDuplicate : known.entryAt === entryAt,
+      )
     const replay = isRight ? known : await QueueReplay.run(this.#log, true)
-    this.#dropped = isRight ? this.#dropped.filter((job) => job >= replay.head.seen) : []
+    this.#guesses = isRight ? this.#guesses.filter(([job]) => job >= replay.head.seen) : []
     for (const [from, to] of replay.damage.splice(0)) this.#onDamage(from, to)
     if (!isRight || from !== end) await this.#dropDuplicates(replay, nowMs)
     const { table } = replay
@@ -84,12 +88,13 @@ export class QueueReader {
       const known = ids.find(idHash[0], idHash, table.hasId)
       if (known >= 0 && !(table.stateOf(known) >= DONE && (await isReplaced(known, job)))) {
         table.remove(slot)
-        this.#dropped.push(job)
+        this.#guesses.push([job, true])
         continue
       }
       if (known >= 0) {
         ids.delete(known)
         table.remove(known)
+        this.#guesses.push([job, false])
       }
       ids.add(slot)
     }

@@ -103,7 +103,7 @@ export class QueueRecords {
   /** Resolves to null if the note is damaged. `offset` is the job's `NOTE_AT`. */
   async noteOf(job: number, offset: number): Promise<JobNote> {
     const found = offset < 0 ? undefined : (this.#cache.get(offset) ?? (await this.#lookUp(offset)))
-    return (Array.isArray(found) ? undefined : found?.get(job)?.[6]) ?? null
+    return (Array.isArray(found) ? undefined : found?.get(job)?.[6]) || null
   }
 
   /** Also caches the jobs that follow a job, because they are likely to be next. */

@@ -13,7 +13,7 @@ import {
 } from '../../shared/queue.js'
 import type { ScheduleTarget } from '../../shared/schedule.js'
 import { pack } from '../../values/msgpack.js'
-import { CANCELLED, DONE, FAILED, hashOfId, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES } from './job-table.js'
 import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
@@ -66,7 +66,8 @@ export class QueueService {
   constructor(port: QueuePort, target: ScheduleTarget) {
     this.#port = port
     this.#target = target
-    this.#dueAlarm = new DueAlarm(rechecking(port.clock, DUE_RECHECK_MS), this.#requestTurn)
+    // If the clock is set back, a turn restarts the rate.
+    this.#dueAlarm = new DueAlarm(rechecking(port.clock, DUE_RECHECK_MS), this.#requestTurn, this.#requestTurn)
     this.#expiryAlarm = new DueAlarm(rechecking(port.clock, EXPIRY_RECHECK_MS), this.#requestTurn)
     this.ended = this.#run()
   }
@@ -254,7 +255,7 @@ export class QueueService {
         const slot = table.slotOf(job)
         const offset = table.double(slot, RECORD_AT)
         const record = records.takeCached(offset) ?? (await records.recordOf(job, offset))
-        grants.push([job, table.int(slot, TRIES), table.crashesOf(slot), record])
+        grants.push([job, table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)])
       }
       if (grants.length > 0) take.reply.grants = new Uint8Array(pack(grants, 'jobs'))
       if (take === offered) take.call.resolve(take.reply)

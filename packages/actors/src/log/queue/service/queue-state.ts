@@ -19,7 +19,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
-import { noteBytes } from './queue-format.js'
+import { noteBytes, type StoredNote } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
 import { SlotIndex } from './slot-index.js'
 
@@ -42,7 +42,7 @@ export const SETTINGS_DEFAULT: QueueSettings = {
 /** What the next entry must store. Jobs are named by their numbers. */
 export class Changes {
   /** The jobs with a new state, and their new notes. */
-  readonly jobs = new Map<number, JobNote | undefined>()
+  readonly jobs = new Map<number, StoredNote | undefined>()
   readonly removed: number[] = []
   readonly duplicates: number[] = []
   /** The first words of the removed jobs' id hashes. */
@@ -191,7 +191,7 @@ export class QueueState {
   }
 
   /** Makes the next entry store the job. Without a `note`, it keeps the one that it has. */
-  store(slot: number, note?: JobNote): void {
+  store(slot: number, note?: StoredNote): void {
     const number = this.table.double(slot, NUMBER)
     if (note !== undefined) this.table.setNoteBytes(slot, noteBytes(note))
     if (note !== undefined || !this.changes.jobs.has(number)) this.changes.jobs.set(number, note)
@@ -264,6 +264,11 @@ export class QueueState {
     return !isPaused && this.counts[RUNNING] < concurrency && nowMs >= (this.#rate?.nextMs ?? 0)
   }
 
+  /** Whether the job waits, and its tenant's limit allows it to start. */
+  isStartable(slot: number): boolean {
+    return this.table.stateOf(slot) === WAITING && !this.#ready.isHeld(slot)
+  }
+
   /** The slot of the next job that is no suspect, or -1. */
   nextJob(): number {
     return this.#ready.peek()
@@ -277,7 +282,7 @@ export class QueueState {
 
   start(slot: number, lease: Lease, nowMs: number): void {
     const { table } = this
-    assert(table.stateOf(slot) === WAITING, 'a job has at most one lease')
+    assert(this.isStartable(slot), 'a job has at most one lease, and its tenant has room')
     this.#move(slot, RUNNING, table.crashesOf(slot), nowMs)
     table.leases.set(table.double(slot, NUMBER), lease)
     this.#rate?.started(nowMs)

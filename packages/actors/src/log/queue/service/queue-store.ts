@@ -16,7 +16,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
-import { encodeEntry, newJobOf, type Offer, type Row } from './queue-format.js'
+import { encodeEntry, LOST_NOTE, newJobOf, type Offer, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
 import { Changes, QueueState } from './queue-state.js'
@@ -68,7 +68,7 @@ export class QueueStore {
   #entryAt: number
   /** The changes in the entry that is being written. */
   #writing: Changes | undefined
-  #written: { offset: number; bytes: number } | undefined
+  #written: { offset: number; bytes: number; trims: boolean } | undefined
   #cleanedTo: number
   #logBytes: number
   /** Cleaned, but not trimmed yet. */
@@ -98,6 +98,8 @@ export class QueueStore {
     this.#cleanedTo = Math.max(head.cleanedTo, log.first)
     this.seen = Math.max(head.seen, this.#cleanedTo)
     this.#logBytes = head.logBytes
+    // Earlier services may have left any amount, so the first cleaning trims. Otherwise short-lived services never would.
+    if (this.#cleanedTo > log.first) this.#cleanedBytes = this.#slackBytes / 2 - 1
     this.offer = head.offer
     this.#replayFrom = head.replayFrom
     // After damage, a new checkpoint spares the next replay the whole log.
@@ -140,6 +142,7 @@ export class QueueStore {
     }
     while (this.seen < end && !isStopped)
       this.seen = await this.records.scan(this.seen, end, end - this.seen > 64 ? SCAN_BYTES : LOOKUP_BYTES, visitor)
+    assert(this.seen >= end || this.isFull || this.#writing !== undefined, 'a turn sees all acknowledged jobs')
   }
 
   #isOwn(offset: number): boolean {
@@ -159,7 +162,8 @@ export class QueueStore {
     if (this.#writing !== undefined && (this.#writing.freedIds.has(job.idHash[0]) || state.find(job.idHash) >= 0))
       return false
     const slot = state.admit(job, nowMs)
-    this.offered ??= { job: job.number, isValid: slot >= 0 && job.dueMs === undefined }
+    // A successor must be able to start the job in the last entry's state.
+    this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
     if (slot < 0) this.#duplicates.add(job.number)
     else if (isKept) this.records.keep(job.number, stored)
     return true
@@ -253,13 +257,13 @@ export class QueueStore {
       if (copy !== undefined) table.setDouble(table.slotOf(number), RECORD_AT, offset)
     }
     this.records.keepRows(offset, rows, batch.length)
-    this.#written = { offset, bytes: batch.length }
-    if (trims) this.#trim(cleanedTo)
+    this.#written = { offset, bytes: batch.length, trims }
   }
 
-  /** Call when a `commit` has resolved, and no `catchUp` is running. */
+  /** Call when a `commit` has resolved, and no `catchUp` or read is running. A read may still want a record that the entry has copied. */
   finishCommit(): void {
-    const { offset, bytes } = this.#written!
+    const { offset, bytes, trims } = this.#written!
+    if (trims) this.#trim(this.#cleanedTo)
     this.#entryAt = offset
     this.#writing = undefined
     // Unless a job has arrived meanwhile, there is nothing to read.
@@ -326,8 +330,9 @@ export class QueueStore {
       // Small records can have large results. The next turn reads this step again, and copies the rest.
       copiedBytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
       if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) return
-      const changed = state.changes.jobs.get(number)
-      state.store(slot, changed === undefined ? await records.noteOf(number, table.double(slot, NOTE_AT)) : changed)
+      const noteAt = table.double(slot, NOTE_AT)
+      if (state.changes.jobs.get(number) === undefined)
+        state.store(slot, noteAt < 0 ? null : ((await records.noteOf(number, noteAt)) ?? LOST_NOTE))
       this.#copies.set(number, record)
     }
     this.#cleanedTo = next
@@ -337,6 +342,7 @@ export class QueueStore {
   }
 
   #trim(before: number): void {
+    assert(before <= this.seen && this.#copies.size === 0, 'a trim passes no job that has yet to be copied')
     this.#cleanedBytes = 0
     // After a failure, the next trim catches up.
     this.#trimming = this.#log

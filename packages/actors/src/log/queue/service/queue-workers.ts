@@ -1,6 +1,6 @@
 import { assert } from '@walrus-log/core'
 import type { QueueAnswer, QueueOp, QueueOperation, QueuePort, SentStatus, TakeReply } from '../../shared/queue.js'
-import { NUMBER, RECORD_BYTES } from './job-table.js'
+import { ID_HASH, NUMBER, RECORD_BYTES } from './job-table.js'
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
 import { ANSWER_BYTES } from './queue-views.js'
@@ -9,6 +9,11 @@ import { ANSWER_BYTES } from './queue-views.js'
 const SILENT_TICKS_MAX = 5
 /** After this many checks without a further take, a worker may not have started the jobs of its last one. */
 const UNCONFIRMED_TICKS = 2
+/**
+ * The take of a worker with jobs waits for at most this many checks. It may list an earlier run of a job whose present start never reached the worker,
+ * and only the next take returns that job.
+ */
+const BUSY_TAKE_TICKS = 5
 /** How many workers that have left are remembered, because their last requests may arrive late. */
 const LEFT_MAX = 1024
 
@@ -25,6 +30,8 @@ export interface Take {
   /** The numbers of the jobs for the reply. */
   granted: number[]
   bytes: number
+  /** The checks for which it has waited while its worker had jobs. */
+  ticks: number
   takesSuspect: boolean
   /** Whether it is answered in this turn, even without news. */
   isOver: boolean
@@ -121,7 +128,8 @@ export class QueueWorkers {
     const cancelled = running.filter((job) => worker.jobs.has(job) && leases.get(job)![3])
     const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0 }
     const isSpent = sequence <= Math.max(worker.grantedAt, worker.wokenAt) || lost.length > 0
-    worker.take = { call, reply, granted: [], bytes: isSpent ? ANSWER_BYTES : 0, takesSuspect, isOver: isSpent }
+    const bytes = isSpent ? ANSWER_BYTES : 0
+    worker.take = { call, reply, granted: [], bytes, ticks: 0, takesSuspect, isOver: isSpent }
     worker.sequence = sequence
     worker.parallel = parallel
   }
@@ -141,10 +149,12 @@ export class QueueWorkers {
     const { state } = this.#store
     worker.ticksLeft = SILENT_TICKS_MAX
     for (const [job, value] of progress) if (worker.jobs.has(job)) worker.jobs.set(job, new Uint8Array(value))
-    for (const [job, sequence, kind, delayMs, note] of outcomes) {
+    for (const [job, sequence, kind, delayMs, note, mark] of outcomes) {
       if (!worker.jobs.has(job) || state.table.leases.get(job)![2] !== sequence) continue
       worker.jobs.delete(job)
-      state.end(state.table.slotOf(job), kind, nowMs, delayMs, note)
+      const slot = state.table.slotOf(job)
+      const isOwn = mark === undefined || mark === state.table.int(slot, ID_HASH)
+      state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
     }
   }
 
@@ -175,6 +185,7 @@ export class QueueWorkers {
 
   #end(worker: Worker, job: number, kind: 'crash' | 'release', nowMs: number): void {
     const { state } = this.#store
+    assert(state.table.leases.get(job)?.[0] === worker.id, "a worker's jobs are those that it has leased")
     worker.jobs.delete(job)
     state.end(state.table.slotOf(job), kind, nowMs)
   }
@@ -215,7 +226,8 @@ export class QueueWorkers {
         (worker.ticksLeft-- <= 0 || (isUnclaimed && this.#port.isGone(worker.id, worker.process)))
       )
         this.#remove(worker, 'crash', nowMs)
-      else if (take?.takesSuspect) take.isOver = true
+      else if (take !== undefined && (take.takesSuspect || (worker.jobs.size > 0 && ++take.ticks >= BUSY_TAKE_TICKS)))
+        take.isOver = true
       if (beat === undefined || worker.jobs.size === 0) continue
       const isUnconfirmed = worker.sequence <= worker.grantedAt && ++worker.ticksSinceGrant >= UNCONFIRMED_TICKS
       worker.beat = undefined
