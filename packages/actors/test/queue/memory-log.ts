@@ -1,0 +1,132 @@
+// A queue's partition in memory. It remembers its trimmed batches, for the model.
+
+import {
+  BATCH_HEADER_BYTES,
+  batchRecordsEnd,
+  emptyRecordParts,
+  encodeBatch,
+  type RawRecord,
+  Region,
+  readRecord,
+  stampBatch,
+  WalrusError,
+} from '@walrus-log/core'
+import { decodeEntry, type Entry } from '#actors/log/queue/service/queue-format.js'
+import type { ReadableLog } from '#actors/log/queue/service/queue-records.js'
+import { REDRIVEN_HEADER } from '#actors/log/read/batch.js'
+import { type JobHeader, QUEUE_HEADER, type QueueBatches } from '#actors/log/shared/queue.js'
+import { pack } from '#actors/log/values/msgpack.js'
+
+export interface Added extends JobHeader {
+  id: string
+  /** Default: the id. */
+  input?: string
+  isRedriven?: boolean
+}
+
+export interface Batch {
+  readonly offset: number
+  readonly next: number
+  readonly bytes: Uint8Array
+  readonly dateMs: number
+  /** Empty for an entry. */
+  readonly jobs: readonly Added[]
+  readonly entry: Entry | undefined
+  isDamaged: boolean
+}
+
+export class MemoryLog implements ReadableLog {
+  batches: Batch[] = []
+  first = 0
+
+  end(): number {
+    return this.batches.at(-1)?.next ?? 0
+  }
+
+  get kept(): Batch[] {
+    return this.batches.filter(({ next }) => next > this.first)
+  }
+
+  get keptBytes(): number {
+    return this.kept.reduce((sum, { bytes }) => sum + bytes.length, 0)
+  }
+
+  get entries(): Batch[] {
+    return this.batches.filter(({ entry }) => entry !== undefined)
+  }
+
+  addJobs(jobs: readonly Added[], dateMs: number): Batch {
+    const records = jobs.map(({ id, input = id, isRedriven, ...header }) => ({
+      key: Buffer.from(id),
+      value: Buffer.from(input),
+      headers: Buffer.from(pack({ [QUEUE_HEADER]: header, ...(isRedriven && { [REDRIVEN_HEADER]: 1 }) }, 'headers')),
+    }))
+    return this.addRecords(records, jobs, dateMs)
+  }
+
+  addRecords(records: RawRecord[], jobs: readonly Added[], dateMs: number): Batch {
+    const origin = { producerId: 1, producerEpoch: 0, sequenceFirst: 0 }
+    const { region, length } = encodeBatch(records, { ...origin, timestampMs: dateMs })
+    return this.#push(region.view(0, length), records.length, { dateMs, jobs, entry: undefined })
+  }
+
+  addEntry(bytes: Uint8Array, dateMs: number): Batch {
+    return this.#push(bytes, 1, { dateMs, jobs: [], entry: decodeEntry(partsOf(bytes).key, this.end()) })
+  }
+
+  #push(given: Uint8Array, count: number, fields: Pick<Batch, 'dateMs' | 'jobs' | 'entry'>): Batch {
+    const offset = this.end()
+    const region = Region.allocate(given.length)
+    region.put(0, given)
+    stampBatch(region, 0, { baseOffset: offset, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+    this.batches.push({
+      ...fields,
+      offset,
+      next: offset + count,
+      bytes: region.view(0, given.length),
+      isDamaged: false,
+    })
+    return this.batches.at(-1)!
+  }
+
+  /** The bytes are overwritten after `use`, as a reused buffer would be. */
+  async read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result> {
+    if (offset < this.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `offset ${offset} was trimmed`)
+    const { batches } = this
+    const chosen: Uint8Array[] = []
+    let [at, end, length, next] = [0, batches.length, 0, offset]
+    while (at < end) {
+      const middle = (at + end) >> 1
+      if (batches[middle].next <= offset) at = middle + 1
+      else end = middle
+    }
+    for (; at < batches.length && length < bytesMax; next = batches[at++].next) {
+      if (batches[at].isDamaged) continue
+      chosen.push(batches[at].bytes)
+      length += batches[at].bytes.length
+    }
+    const region = Region.allocate(length)
+    let to = 0
+    for (const bytes of chosen) {
+      region.put(to, bytes)
+      to += bytes.length
+    }
+    const result = use({ region, from: 0, to, next })
+    region.bytes.fill(0xee, 0, to)
+    return result
+  }
+
+  /** A log with the present batches. */
+  copy(): MemoryLog {
+    return Object.assign(new MemoryLog(), { first: this.first, batches: [...this.batches] })
+  }
+}
+
+/** Of an entry's batch. */
+export function partsOf(batch: Uint8Array): { key: Uint8Array; headers: Uint8Array } {
+  const region = Region.allocate(batch.length)
+  const parts = emptyRecordParts()
+  region.put(0, batch)
+  readRecord(region, BATCH_HEADER_BYTES, batchRecordsEnd(region, 0), parts)
+  return { key: region.view(parts.keyAt, parts.keyLength), headers: region.view(parts.headersAt, parts.headersLength) }
+}

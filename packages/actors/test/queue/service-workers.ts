@@ -1,0 +1,166 @@
+// The simulation's workers. They follow the protocol as `QueueWorker` does, behind the real relay. The shared log's simulation runs the real worker.
+
+import {
+  type Grant,
+  type Outcome,
+  type QueueOperation,
+  SUSPECT_CRASHES,
+  type TakeReply,
+} from '#actors/log/shared/queue.js'
+import { claimTake, claimWorkerWord, exposeTake, WorkerRelay } from '#actors/log/shared/worker-relay.js'
+import { QUEUE_WORKERS_AT, QUEUE_WORKERS_MAX } from '#actors/runtime/memory/layout.js'
+import { below } from '../../../core/test/support/random.js'
+import { grantsOf, never, type ServiceWorld, TARGET, textOf } from './service-world.js'
+
+export interface Run {
+  readonly worker: StoryWorker
+  readonly grant: Grant
+  readonly sequence: number
+  /** Set if a fault may have taken the job from this worker. */
+  mayBeLost: boolean
+  isAborted: boolean
+  hasOutcome: boolean
+}
+
+/** What a worker needs of its story. */
+export interface Stage {
+  readonly world: ServiceWorld
+  send(request: QueueOperation, process: number): Promise<unknown>
+  onStart(run: Run): void
+  onLost(run: Run): void
+}
+
+/** One process with one worker. `id` names both. */
+export class StoryWorker {
+  readonly id: number
+  readonly runs = new Map<number, Run>()
+  isOver = false
+  /** Its own thread is blocked, or both threads are frozen. */
+  blockedUntilMs = 0
+  frozenUntilMs = 0
+  /** Until then, the service may take it for dead. */
+  suspectedUntilMs = 0
+  readonly #stage: Stage
+  readonly #relay: WorkerRelay
+  readonly #parallel: number
+  readonly #outcomes: [Run, Outcome][] = []
+  #sequence = 0
+  #hasSuspects = false
+  #isReporting = false
+
+  constructor(stage: Stage, id: number) {
+    const words = new Int32Array(QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX)
+    const wordAt = claimWorkerWord(words)
+    this.id = id
+    this.#stage = stage
+    this.#parallel = 1 + below(stage.world.random, 4)
+    this.#relay = new WorkerRelay(words, stage.world.clock, async (request) => {
+      await this.#untilRunning(() => this.frozenUntilMs)
+      return stage.send(request, id).finally(() => this.#untilRunning(() => this.frozenUntilMs))
+    })
+    void this.#relay.handle({ op: 'attend', ...TARGET, worker: id, client: 0, wordAt, host: 'host', pid: id })
+    void this.#takeJobs(words, wordAt)
+  }
+
+  async #untilRunning(untilMs = () => Math.max(this.blockedUntilMs, this.frozenUntilMs)): Promise<void> {
+    const { clock } = this.#stage.world
+    while (clock.nowMs() < untilMs()) await clock.sleep(untilMs() - clock.nowMs() + 0.001)
+    if (this.isOver) await never
+  }
+
+  #ask(request: QueueOperation): Promise<unknown> {
+    return this.#relay.handle({ ...TARGET, ...request }).finally(() => this.#untilRunning())
+  }
+
+  async #sleep(ms: number): Promise<void> {
+    await this.#stage.world.clock.sleep(ms)
+    await this.#untilRunning()
+  }
+
+  async #insist(request: QueueOperation): Promise<void> {
+    while ((await this.#ask(request).catch(() => 'failed')) === 'failed') await this.#sleep(20)
+  }
+
+  async #takeJobs(words: Int32Array, wordAt: number): Promise<void> {
+    for (let isExposed = true; ; ) {
+      const [worker, sequence, knowsSuspects] = [this.id, ++this.#sequence, this.#hasSuspects]
+      const runs = [...this.runs.values()]
+      const jobsOf = (isEnding: boolean): number[] =>
+        runs.filter((run) => (run.isAborted || run.hasOutcome) === isEnding).map(({ grant }) => grant[0])
+      const takesSuspect = knowsSuspects && !runs.some(({ grant }) => grant[2] === SUSPECT_CRASHES)
+      const state = { parallel: this.#parallel, running: jobsOf(false), ending: jobsOf(true) }
+      if (isExposed) exposeTake(words, wordAt, sequence)
+      const reply = (await this.#ask({ op: 'take', worker, sequence, knowsSuspects, takesSuspect, ...state }).catch(
+        () => this.#sleep(20),
+      )) as TakeReply | null | undefined
+      if (reply === undefined) continue
+      isExposed = !isExposed || claimTake(words, wordAt, sequence)
+      if (reply !== null) this.#receive(reply, isExposed ? grantsOf(reply) : [], sequence)
+    }
+  }
+
+  #receive({ cancelled, lost, hasSuspects }: TakeReply, grants: Grant[], sequence: number): void {
+    this.#hasSuspects = hasSuspects
+    for (const run of cancelled.map((job) => this.runs.get(job))) if (run !== undefined) run.isAborted = true
+    for (const job of [...lost, ...grants.map(([job]) => job)]) {
+      const run = this.runs.get(job)
+      if (run === undefined || run.hasOutcome) continue
+      this.runs.delete(job)
+      this.#stage.onLost(run)
+    }
+    for (const grant of grants) {
+      const mayBeLost = this.#stage.world.clock.nowMs() < this.suspectedUntilMs
+      const run = { worker: this, grant, sequence, mayBeLost, isAborted: false, hasOutcome: false }
+      this.#stage.onStart(run)
+      this.runs.set(grant[0], run)
+      void this.#work(run)
+    }
+  }
+
+  async #work(run: Run): Promise<void> {
+    const { random } = this.#stage.world
+    const [job, tries, crashes, record, mark] = run.grant
+    await this.#sleep((random() < 0.03 ? 9000 : 40) * random() ** 2)
+    if (this.runs.get(job) !== run) return
+    const text = `${record && textOf(record[3])} by ${this.id}/${run.sequence}`.padEnd(200 * random() ** 4)
+    const [dice, delayMs] = [random(), random() < 0.5 ? 0 : below(random, 800)]
+    const outcome = (kind: Outcome[2], note: Outcome[4] = null): Outcome => [
+      job,
+      run.sequence,
+      kind,
+      delayMs,
+      note,
+      mark,
+    ]
+    run.hasOutcome = true
+    if (record === null || crashes > SUSPECT_CRASHES) this.#report(run, outcome('failed', [text, null]))
+    else if (dice < 0.2) this.#report(run, outcome(tries < 2 && dice < 0.15 ? 'retry' : 'failed', [text, 'stack']))
+    else if (dice < 0.3) this.#report(run, outcome(dice < 0.25 ? 'postpone' : 'release'))
+    else this.#report(run, outcome('done', Buffer.from(text)))
+  }
+
+  #report(run: Run, outcome: Outcome): void {
+    this.#outcomes.push([run, outcome])
+    if (!this.#isReporting) void this.#sendReports()
+  }
+
+  async #sendReports(): Promise<void> {
+    this.#isReporting = true
+    while (this.#outcomes.length > 0) {
+      const sent = this.#outcomes.splice(0)
+      await this.#insist({ op: 'report', worker: this.id, outcomes: sent.map(([, outcome]) => outcome), progress: [] })
+      for (const [run] of sent) {
+        if (this.runs.get(run.grant[0]) === run) this.runs.delete(run.grant[0])
+        if (run.grant[2] === SUSPECT_CRASHES)
+          void this.#insist({ op: 'wake', worker: this.id, sequence: this.#sequence })
+      }
+    }
+    this.#isReporting = false
+  }
+
+  /** Gives up its jobs at once. */
+  leave(): void {
+    this.isOver = true
+    this.#stage.send({ op: 'leave', worker: this.id, isCrash: false }, this.id).catch(() => {})
+  }
+}
