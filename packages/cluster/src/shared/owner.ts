@@ -3,7 +3,17 @@ import type { LogEvent } from '@walrus-log/actors/internal/log/shared/events.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/shared/sharing.js'
 import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
 import { OwnerGroups } from './owner-groups.js'
-import { commonVersion, isGreeting, PROCESSES_MAX, processIdOf, VERSIONS, type Welcome, YIELD } from './protocol.js'
+import {
+  commonVersion,
+  isGreeting,
+  PROCESSES_MAX,
+  processIdOf,
+  QUEUE_VERSIONS,
+  queuesNeedUpgradeError,
+  VERSIONS,
+  type Welcome,
+  YIELD,
+} from './protocol.js'
 import { OwnerSession, type SessionOwner } from './session.js'
 import type { Channel, SharedMachine } from './shared-machine.js'
 
@@ -47,6 +57,7 @@ export class Owner implements SessionOwner {
   readonly #term: string
   readonly #channels = new Map<Channel, OwnerSession | undefined>()
   #own: OwnerSession | undefined
+  #versions = VERSIONS
   #wasPreferred = false
   #stopListening: (() => void) | undefined
   #statsTimer: Timer | undefined
@@ -88,6 +99,10 @@ export class Owner implements SessionOwner {
         onEvent: (event) => this.#onEvent(event),
         onFailed: (error) => this.#onFailure(error),
         isAlive: (process) => this.#isAlive(process),
+        beginQueues: () => {
+          if (this.#sessions().some(lacksQueues)) throw queuesNeedUpgradeError()
+          this.#versions = QUEUE_VERSIONS
+        },
         onTopicChanged: (topic) => {
           for (const session of this.#sessions()) session.topicChanged(topic)
         },
@@ -97,6 +112,11 @@ export class Owner implements SessionOwner {
       this.isClosing = true
       this.#release()
       return { reason: 'failed', error }
+    }
+    if (await log.usesQueues()) {
+      this.#versions = QUEUE_VERSIONS
+      // These have connected while the files were being opened. They are refused when they connect again.
+      for (const [channel, session] of [...this.#channels]) if (session && lacksQueues(session)) channel.close()
     }
     this.log = log
     this.#onOpened(log)
@@ -163,9 +183,9 @@ export class Owner implements SessionOwner {
         return void (session ?? channel.close())
       }
       const { pid } = this.#machine
-      const version = isGreeting(greeting) ? commonVersion(greeting.versions) : undefined
+      const version = isGreeting(greeting) ? commonVersion(greeting.versions, this.#versions) : undefined
       if (version === undefined || !isGreeting(greeting)) {
-        channel.send({ versions: VERSIONS, pid } satisfies Welcome)
+        channel.send({ versions: this.#versions, pid } satisfies Welcome)
         return channel.close()
       }
       if (this.#sessions().length >= PROCESSES_MAX) {
@@ -276,6 +296,8 @@ export class Owner implements SessionOwner {
     this.#statsTimer = this.#machine.after(STATS_MS, this.#compareStats)
   }
 }
+
+const lacksQueues = ({ version }: OwnerSession): boolean => version < QUEUE_VERSIONS[0]
 
 const tooMany = (): WalrusError =>
   new WalrusError(

@@ -22,11 +22,20 @@ import {
   type GroupQuestion,
   type MemberAnswer,
   producerIdOf,
+  WalrusError,
 } from '@walrus-log/core'
 
 export type SharedLogVersions = readonly [min: number, max: number]
 
 export const VERSIONS: SharedLogVersions = [1, 2]
+/** The versions of a log that uses queues. A process of version 1 could not open its files. */
+export const QUEUE_VERSIONS: SharedLogVersions = [2, VERSIONS[1]]
+
+export const queuesNeedUpgradeError = (): WalrusError =>
+  new WalrusError(
+    'UNKNOWN_MESSAGE',
+    'queues need all processes of the shared log to run walrus 0.7.0 or later; finish the deploy of this release, or stop the older processes, before you create the first queue',
+  )
 
 /** The limit on a connection's first frame. It has room for the ids of all members that a coordinator admits. */
 export const GREETING_BYTES_MAX = 128 * 1024

@@ -19,6 +19,7 @@ import { LOST, type OwnerLink } from './election.js'
 import { HostMirror } from './host-mirror.js'
 import { NO_TIMEOUT, type OwnerCallOptions, OwnerClient } from './owner-client.js'
 import { OwnerUpdates } from './owner-updates.js'
+import { QUEUE_VERSIONS, queuesNeedUpgradeError } from './protocol.js'
 import type { SharedMachine } from './shared-machine.js'
 
 export interface SharedDestinationOptions {
@@ -130,7 +131,10 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     topics: () => client.ask({ what: 'listing the topics' }, 'topics'),
     openTopic(name, request, create = true) {
       const options = mayChangeTopic(name, request, create) ? repeatable(`opening topic ${name}`) : about(name)
-      const send = ({ calls }: OwnerLink) => calls.ask(undefined, 'openTopic', name, request, create, durability)
+      const send = ({ calls, version }: OwnerLink) =>
+        request.owner === 'queue' && version < QUEUE_VERSIONS[0]
+          ? Promise.reject(queuesNeedUpgradeError())
+          : calls.ask(undefined, 'openTopic', name, request, create, durability)
       return changeTopic(options, name, send, ({ config }) => config.durability === 'store')
     },
     alterTopic(topic, request, createdMs) {

@@ -71,6 +71,7 @@ import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 import { ProducerOpenings } from './producer-openings.js'
 import { publishedWriters, StatsPublisher } from './published-stats.js'
+import { usesQueues } from './queue-feature.js'
 import { directoryOf, hasStore, type LogLocation } from './store-opening.js'
 import { FOREIGN_PRODUCERS, TopicFeed } from './topic-feed.js'
 import { TopicHistories } from './topic-histories.js'
@@ -310,6 +311,7 @@ export class Host implements LogHost, GroupHost {
   /** `durability` replaces the log's default, if the topic is created. */
   async openTopic(name: string, request: TopicRequest, create = true, durability?: Durability): Promise<TopicPlace> {
     requireNotReserved(name)
+    if (request.owner === 'queue' && create) await this.#recordQueues(name, request)
     // After a crash, the topic may lack records of committed transactions.
     const recovering = this.#topics.get(name)?.wasRequested ? undefined : this.groups.transactionsApplied(name)
     if (recovering !== undefined) await recovering
@@ -321,6 +323,17 @@ export class Host implements LogHost, GroupHost {
       return this.#feed.opened(place)
     }
     return this.change(name, open, { request, create, durability })
+  }
+
+  /** Call it outside a change. */
+  async #recordQueues(name: string, request: TopicRequest): Promise<void> {
+    if (await usesQueues(this)) return
+    // A refused request must not rule out a rollback.
+    if (this.#store === undefined) requireNoStoreSettings(request)
+    await this.#pool.store.admitTopic(name, request)
+    this.#options.owned?.beginQueues()
+    await this.groups.openLog()
+    await this.#services.open(CURSOR_TOPIC, { features: ['queues'] })
   }
 
   followTopics = () => this.#feed.followTopics()

@@ -1,5 +1,6 @@
 import path from 'node:path'
 import {
+  admitTopic,
   alterTopic,
   type CompactionPass,
   type CompressStep,
@@ -59,6 +60,8 @@ export interface CompressReply extends Omit<CompressStep, 'error'> {
 
 /** File operations on a namespace's directory and topics. The reader pool runs them, so that the host's thread never blocks on the disk. */
 export interface NamespaceCalls extends OpeningCalls {
+  /** Throws if the rules for topics forbid the request. */
+  admitTopic(name: string, request: TopicRequest): void
   alterTopic(name: string, request: TopicRequest): TopicFiles
   requireSafeTrim(config: TopicConfig, range: OffsetRange | undefined): void
   ownerOf(config: TopicConfig): TopicOwner | undefined
@@ -97,6 +100,7 @@ export function namespaceCalls(fs: FileSystem, directory: string): NamespaceCall
   const topics = new TopicStore(fs, directory)
   return {
     ...openingCalls(fs, directory),
+    admitTopic: (name, request) => admitTopic(fs, directory, name, request),
     alterTopic: (name, request) => ({
       config: alterTopic(fs, directory, name, request),
       registry: loadRegistry(fs, path.join(directory, name)),

@@ -25,6 +25,7 @@ import type { Host } from '../host/host.js'
 import { hostLog } from '../host/hosting.js'
 import type { LogHandle } from '../host/log-handle.js'
 import type { HostedLog } from '../host/log-host.js'
+import { usesQueues } from '../host/queue-feature.js'
 import type { DistantPartition, NamedProducer, OpenedTopic, PartitionEnds } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { LogEvent } from '../shared/events.js'
@@ -86,6 +87,8 @@ export interface OwnedLog {
   queue(request: QueueRequest, process: number): Promise<unknown>
   /** The process's workers lose their jobs. */
   processEnded(process: number): void
+  /** Whether the log has ever had a queue. */
+  usesQueues(): Promise<boolean>
   /** Whether the cursor log exists. */
   hasCursors(): Promise<boolean>
   coordinatorParts(): Promise<CoordinatorParts>
@@ -140,7 +143,7 @@ export class ServedLog implements OwnedLog {
   /** A simulation passes its own `host`. */
   static async open(data: SharedLogData, hooks: OwnerHooks, host = hostInThreads): Promise<ServedLog> {
     const { root, options, credentialsChannel } = data
-    const { mirroring, isLastResort } = hooks
+    const { mirroring, isLastResort, lock, onFailed, isAlive, beginQueues } = hooks
     requireMirroring(mirroring, options)
     const topics = new Map<string, ServedTopic>()
     const onTopicChanged = (topic: string): void => {
@@ -153,7 +156,7 @@ export class ServedLog implements OwnedLog {
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
     const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
     const resumption = mirroring === 'mirrored' ? { isLastResort } : undefined
-    const owned = { lock: hooks.lock, onTopicChanged, onFailed: hooks.onFailed, isAlive: hooks.isAlive, resumption }
+    const owned = { lock, onTopicChanged, onFailed, isAlive, beginQueues, resumption }
     const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
     // The host's threads have loaded the same module, so this does not fail.
     return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
@@ -231,6 +234,10 @@ export class ServedLog implements OwnedLog {
 
   processEnded(process: number): void {
     this.#host.processEnded(process)
+  }
+
+  usesQueues(): Promise<boolean> {
+    return usesQueues(this.#host)
   }
 
   hasCursors(): Promise<boolean> {

@@ -88,9 +88,11 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     openTopic(name, request, defaults) {
       admitTopic(fs, directory, name, request)
       maybeBarEarlierReleases(fs, directory, request.features ?? [])
+      // Read-only opens of earlier releases look only at the topics that they read.
+      const marked = request.owner === 'queue' ? { ...request, features: ['queues'] } : request
       return {
         isNew: !topics.has(name),
-        config: topics.open(name, request, defaults, Date.now()),
+        config: topics.open(name, marked, defaults, Date.now()),
         registry: loadRegistry(fs, path.join(directory, name)),
       }
     },

@@ -223,6 +223,8 @@ export interface OwnedFiles {
   onFailed(error: Error): void
   /** Whether the process that made earlier requests to a queue is still alive. */
   isAlive(process: number): boolean
+  /** Called before the log's first queue is created. Throws if a process lacks queues, and otherwise keeps such processes out. */
+  beginQueues(): void
   /** Set if the host's processes have kept the log open with its store. */
   resumption?: { isLastResort: boolean } | undefined
 }

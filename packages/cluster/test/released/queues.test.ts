@@ -1,0 +1,72 @@
+// Checks that 0.6.0 and a log with queues keep apart. See upgrade.test.ts for how the last release is built.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { pathToFileURL } from 'node:url'
+import type { OpenOptions } from '@walrus-log/actors'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { openLog } from '../../../actors/test/log/fixture.js'
+import { memoryServer } from '../../../store/test/support/memory-server.js'
+import { kill, openShared } from '../shared/sharers.js'
+import { temporaryDirectory } from '../support/temporary.js'
+
+const EARLIER = process.env['WALRUS_EARLIER_BUILD']
+const lacksQueues = EARLIER && JSON.parse(readFileSync(`${EARLIER}/package.json`, 'utf8')).version === '0.6.0'
+
+const OPEN = `
+  const [entry, directory, options] = process.argv.slice(1)
+  const open = async ({ Walrus }) => {
+    const walrus = await Walrus.open(directory, JSON.parse(options))
+    process.stdin.on('end', () => walrus.close()).resume()
+    if (JSON.parse(options).readOnly) await walrus.topic('jobs')
+    return 'open'
+  }
+  import(entry).then(open).catch((error) => error.message).then(console.log)`
+
+async function openWithRelease(directory: string, options: OpenOptions = {}) {
+  const words = ['-e', OPEN, pathToFileURL(`${EARLIER}/dist/index.js`).href, directory, JSON.stringify(options)]
+  const child = spawn(process.execPath, words, { stdio: ['pipe', 'pipe', 'inherit'] })
+  onTestFinished(() => kill(child))
+  const [outcome] = await once(createInterface(child.stdout), 'line')
+  return { outcome, close: () => Promise.all([once(child, 'exit'), child.stdin.end()]) }
+}
+
+describe.runIf(lacksQueues)('0.6.0', () => {
+  test('refuses a directory, a backup and a bucket with a queue', async () => {
+    const [directory, backup, { store }] = [temporaryDirectory(), temporaryDirectory(), await memoryServer()]
+    const walrus = await openLog(directory, { store })
+    await (await walrus.queue('jobs')).add(1)
+    await walrus.backup(backup)
+    await walrus.close()
+    for (const [place, options] of [
+      [directory, { store }],
+      [backup, {}],
+      [backup, { readOnly: true }],
+      [backup, { shared: true }],
+      [temporaryDirectory(), { store }],
+      [store.url, { store, readOnly: true }],
+    ] as const)
+      expect
+        .soft((await openWithRelease(place, options)).outcome, JSON.stringify(options))
+        .toMatch(/FORMAT_VERSION.*lacks \(queues\)/)
+    const restored = await openLog(temporaryDirectory(), { store, lockWaitMs: 60_000 })
+    expect(await (await restored.queue('jobs')).counts()).toMatchObject({ waiting: 1 })
+  })
+
+  test('prevents the first queue of a shared log as its owner and as a client, and cannot join afterwards', async () => {
+    const directory = temporaryDirectory()
+    const join = () => openWithRelease(directory, { shared: true })
+    const owner = await join()
+    const walrus = await openShared(directory)
+    await expect(walrus.queue('jobs')).rejects.toThrow(/finish the deploy/)
+    await owner.close()
+    await walrus.topics()
+    const client = await join()
+    await expect(walrus.queue('jobs')).rejects.toThrow(/finish the deploy/)
+    await client.close()
+    await expect.poll(() => walrus.queue('jobs')).toBeDefined()
+    expect((await join()).outcome).toMatch(/UNKNOWN_MESSAGE.*upgrade/)
+  })
+})
