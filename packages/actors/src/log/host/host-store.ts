@@ -76,6 +76,7 @@ export class HostStore {
   readonly isScratch: boolean
   /** Called after a commit that makes more segments eligible for offloading. */
   onSettled: () => void = () => {}
+  onFenced: () => void = () => {}
   /** The slots of the open partitions with `durability: 'store'`. */
   readonly awaiting = new Set<number>()
   readonly #location: LogLocation
@@ -115,7 +116,9 @@ export class HostStore {
         newLink: () => notices.newLink(memory),
         lockWaitMs,
         onEvent: ({ type }) => {
-          if (type === 'store-fenced' && opened !== undefined) opened.#checkTimeouts()
+          if (type !== 'store-fenced' || opened === undefined) return
+          opened.#checkTimeouts()
+          opened.onFenced()
         },
         onSettled: () => opened?.onSettled(),
       })

@@ -177,6 +177,8 @@ export class Host implements LogHost, GroupHost {
       () => store.store.health().areRewritesPaused,
     )
     store.onSettled = () => this.maintenance.onSettled()
+    // Otherwise idle workers would wait for ever.
+    store.onFenced = () => void this.#ifQueues(({ services }) => services.close())
   }
 
   /**
@@ -580,7 +582,13 @@ export class Host implements LogHost, GroupHost {
       this.#queues = undefined
       throw error
     })
-    return (await this.#queues).handle(request, process)
+    try {
+      return await (await this.#queues).handle(request, process)
+    } catch (error) {
+      // Fencing closes the services.
+      if (isWalrusError(error) && error.code === 'CLOSED') this.#requireUnfenced()
+      throw error
+    }
   }
 
   async #loadQueues(): Promise<HostQueues> {

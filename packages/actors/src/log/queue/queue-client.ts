@@ -73,7 +73,7 @@ export class QueueClient {
       for (;;) {
         this.client.requireAccepting()
         const asked = this.ask({ op: 'result', id, caller: this.#caller }).catch((error) => {
-          if (isOutage(this.client, error) || systemErrorCode(error) === 'ASK_TIMEOUT') return 'again' as const
+          if (isOutage(this.client, error) || SERVICE_RESTARTS.includes(systemErrorCode(error))) return 'again' as const
           throw error
         })
         const sent = await unlessAborted(signal, asked)
@@ -92,4 +92,6 @@ export class QueueClient {
   }
 }
 
+/** The service has ended because it does not know whether its entry is stored. Its successor finds out. */
+const SERVICE_RESTARTS = ['ASK_TIMEOUT', 'UNKNOWN_OUTCOME']
 const FINISHED = ['done', 'failed', 'cancelled']
