@@ -37,7 +37,7 @@ export async function exportJobs(
   const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
   if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
   let lost = 0
-  for await (const page of queue.pages('unfinished' as never, options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
+  for await (const page of queue.pages('unfinished', options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
     const jobs = page.filter(({ job }) => job < seen)
     const lines = jobs.flatMap((job) =>
       job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),

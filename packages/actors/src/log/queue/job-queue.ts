@@ -16,6 +16,7 @@ import {
   JOB_STATES,
   type JobHeader,
   type JobState,
+  type ListedState,
   QUEUE_HEADER,
   type QueueAnswer,
   type QueueOp,
@@ -249,7 +250,7 @@ export class JobQueue<In = unknown, Out = unknown> {
    *
    * @internal
    */
-  async *pages(state: JobState, limit: number, options?: CallOptions): AsyncGenerator<SentJob[], void, undefined> {
+  async *pages(state: ListedState, limit: number, options?: CallOptions): AsyncGenerator<SentJob[], void, undefined> {
     for (let left = limit, after: number | null = null; left > 0; ) {
       const sent: SentJob[] = await this.#ask({ op: 'list', state, limit: Math.min(left, PAGE_JOBS), after }, options)
       if (sent.length === 0) return
