@@ -33,7 +33,7 @@ import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { FollowedSchedule } from '../schedule/pending-records.js'
 import { closedError, deletedTopicError, readOnlyError } from '../shared/errors.js'
 import type { FilledLogOptions } from '../shared/options.js'
-import type { RelayedRequest } from '../shared/queue.js'
+import type { QueueRequest, RelayedRequest } from '../shared/queue.js'
 import type { PendingQuery, PendingReply } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import { emptyStats, type InspectedLog, type WalrusStats } from '../shared/stats.js'
@@ -367,6 +367,20 @@ export class ReadOnlyHost implements LogHost {
 
   async queue(request: RelayedRequest): Promise<unknown> {
     if (request.op === 'attend' || request.op === 'ended') throw readOnlyError('a worker')
+    const firstOffset = (): number | undefined => {
+      const slot = this.#topics.get(request.topic)?.partitions[0].slot
+      return slot === undefined ? undefined : new SharedPartition(this.memory, slot).firstOffset
+    }
+    // The writer copies jobs forward and then trims, so an answer that a trim has overtaken may lack them.
+    for (;;) {
+      const before = firstOffset()
+      const answer = this.#askQueue(request)
+      await answer.catch(() => this.recheck(request.topic))
+      if (firstOffset() === before) return answer
+    }
+  }
+
+  async #askQueue(request: QueueRequest): Promise<unknown> {
     // This also finds the writer's trims.
     await this.recheck(request.topic)
     if (this.#closing !== undefined) throw closedError()
