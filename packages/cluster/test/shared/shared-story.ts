@@ -8,6 +8,7 @@ import { FAULTS, type Fault, type FaultName } from './simulation/faults.js'
 import type { Contents } from './simulation/ledger.js'
 import { checkEntities } from './simulation/rules/entities.js'
 import { checkGroups } from './simulation/rules/groups.js'
+import { checkTasks, readTasks } from './simulation/rules/queue.js'
 import { checkRecords } from './simulation/rules/records.js'
 import { checkRetention } from './simulation/rules/retention.js'
 import { checkSurvivor } from './simulation/rules/survivors.js'
@@ -110,6 +111,13 @@ async function finish(scene: Scene, supervisor: Supervisor): Promise<void> {
     contents = await readAfresh(scene)
     try {
       for (const rule of FINAL_RULES) rule(contents, scene.ledger)
+      checkTasks(
+        await scene.settled(
+          'a survivor has listed the jobs',
+          living[0].run(({ walrus }) => readTasks(walrus)),
+        ),
+        scene.ledger,
+      )
       const checks = living.map((application) => checkSurvivor(contents, application))
       await scene.settled('the survivors have read the log', Promise.all(checks))
       break

@@ -1,11 +1,12 @@
 // The workload. Each process runs all of it, and starts again whatever fails.
 
-import type { Consumer, Entities, Producer, Topic, Walrus } from '@walrus-log/actors'
+import type { Consumer, Entities, JobContext, Producer, Topic, Walrus } from '@walrus-log/actors'
 import { BATCH_BYTES_MAX } from '@walrus-log/actors/internal/log/direct/frames.js'
 import { systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../../core/test/support/random.js'
 import type { Sharer } from '../one-host.js'
 import { nameOf, recordValue, type Sent, type StoredRecord } from './ledger.js'
+import { openTasks, resultOf, type TaskRun, type Tasks } from './rules/queue.js'
 import type { Worker } from './rules/repeats.js'
 import type { Scene } from './scene.js'
 import { COUNTER_KEYS, type Counter, openCounters, openTopics, type Topics } from './topics.js'
@@ -27,6 +28,7 @@ export interface Opened {
   walrus: Walrus
   topics: Topics
   counters: Entities<Counter>
+  tasks: Tasks
 }
 
 export class Application {
@@ -99,8 +101,16 @@ export class Application {
 
   async #run(walrus: Walrus): Promise<void> {
     const { ledger, setup } = this.#scene
-    const [topics, counters] = await Promise.all([openTopics(walrus, setup === 'mirror'), openCounters(walrus)])
-    this.#opened = { walrus, topics, counters }
+    const [topics, counters, tasks] = await Promise.all([
+      openTopics(walrus, setup === 'mirror'),
+      openCounters(walrus),
+      openTasks(walrus),
+    ])
+    this.#opened = { walrus, topics, counters, tasks }
+    void this.#keep(
+      'queue worker',
+      () => tasks.work((_, context) => this.#runTask(context), { parallel: 4, retryMs: [0, 100] }).closed,
+    )
     this.#consume(topics)
     await Promise.all(this.#produce(this.#opened))
     this.isIdle = true
@@ -114,7 +124,7 @@ export class Application {
     this.kill()
   }
 
-  #produce({ walrus, topics, counters }: Opened): Promise<void>[] {
+  #produce({ walrus, topics, counters, tasks }: Opened): Promise<void>[] {
     const { random, ledger, setup } = this.#scene
     const { events, named, left, right, jobs, recent, safe } = topics
     // A large batch moves its lane from the main thread to the forwarding thread.
@@ -153,6 +163,14 @@ export class Application {
         ),
       schedule: (next, value = next()) =>
         this.#send(['jobs'], value, async () => void (await jobs.schedule(value, { afterMs: 50, key: value }))),
+      // All processes add a job with the same id.
+      tasks: (next) =>
+        allSettled(
+          [next(), `second ${Math.floor(this.#scene.nowMs / 1000)}`].map((id) => {
+            const tenant = [undefined, 'a', 'a', 'b'][below(random, 4)]
+            return this.#send(['tasks'], id, async () => (await tasks.add(id, { id, tenant })).isNew)
+          }),
+        ),
       ask: (next, value = next()) =>
         this.#send(['counters'], value, () =>
           counters.get(COUNTER_KEYS[below(random, COUNTER_KEYS.length)]).ask.add(value),
@@ -252,6 +270,20 @@ export class Application {
     // A long job ends early once the application stops.
     while (scene.nowMs < untilMs && !this.#isStopping) await this.#sleep(500)
     scene.ledger.handled.workers.add(job)
+  }
+
+  async #runTask({ id, tenant, attempt, signal }: JobContext): Promise<string> {
+    const scene = this.#scene
+    const run: TaskRun = { id, tenant, attempt, sharer: this.sharer, startMs: scene.nowMs, state: 'running' }
+    scene.check(() => scene.taskRuns.started(run))
+    signal.addEventListener('abort', () => scene.check(() => scene.taskRuns.aborted(run, this.isClosing)))
+    const untilMs = scene.nowMs + (scene.random() < 0.1 ? LONG_JOB_MS : 0)
+    await this.#sleep(50 * scene.random())
+    while (scene.nowMs < untilMs && !this.#isStopping && !signal.aborted) await this.#sleep(500)
+    signal.throwIfAborted()
+    run.state = attempt === 1 && scene.random() < 0.1 ? 'failed' : 'returned'
+    if (run.state === 'failed') throw new Error('the first attempt fails')
+    return resultOf(id)
   }
 
   /** Restarts a reader whenever it fails. */

@@ -24,6 +24,8 @@ const AILMENT_ERRORS = [...TIMEOUTS, 'RESOURCE_EXHAUSTED', 'SEGMENT_POISONED', '
 const SILENT_MS_MAX = SESSION_TIMEOUT_MS - 1500
 /** How long the healthy processes may fail because of an unwell owner. */
 const MAKE_WAY_MS = 25_000
+/** Enough for a takeover, and half of the silence after which a worker is taken for dead. */
+const JOBS_RETURN_MS = 3000
 
 export interface Target {
   scene: Scene
@@ -39,8 +41,8 @@ export interface Fault {
 }
 
 export const FAULTS = {
-  'kill the owner': { inflict: ({ owner }) => owner.kill() },
-  'kill another': { inflict: ({ others }) => others[0].kill() },
+  'kill the owner': { inflict: (target) => killWorker(target, target.owner) },
+  'kill another': { inflict: (target) => killWorker(target, target.others[0]) },
   'close the owner': { inflict: ({ owner }) => owner.close() },
   'kill its successor while it opens the files': {
     async inflict({ scene, supervisor, owner }) {
@@ -214,6 +216,23 @@ async function freeze({ scene }: Target, applications: Application[], ms: number
   const thaw = scene.host.suspend(threadsOf(applications))
   await scene.pass(ms)
   thaw()
+}
+
+/** Rule: the jobs of a dead process return without a wait for its heartbeats. */
+async function killWorker({ scene, others }: Target, victim: Application): Promise<void> {
+  const { taskRuns } = scene
+  await scene.pass(200, () => taskRuns.runningIn(victim.sharer).length > 0)
+  const runs = taskRuns.runningIn(victim.sharer)
+  const killedMs = scene.nowMs
+  victim.kill()
+  for (const run of runs) {
+    const look = () => others.at(-1)!.run(({ tasks }) => tasks.get(run.id))
+    for (; taskRuns.isLast(run); await scene.pass(100)) {
+      if ((await scene.settled('a survivor has found the job', look()))?.state !== 'running') break
+      assert(scene.nowMs < killedMs + JOBS_RETURN_MS, `job ${run.id} stays with the dead process ${victim.sharer.pid}`)
+    }
+    scene.count("(a dead process's job returned)")
+  }
 }
 
 /** Kills the owner, and resolves to its successor, which may not have opened the files yet. */

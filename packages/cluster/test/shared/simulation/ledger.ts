@@ -30,13 +30,13 @@ export interface Contents {
 }
 
 export interface Sent {
-  readonly topic: TopicName | 'counters'
+  readonly topic: TopicName | 'counters' | 'tasks'
   readonly value: string
   readonly sentMs: number
   outcome: 'unknown' | 'acknowledged' | 'refused'
   /** Infinity until the outcome is known. */
   settledMs: number
-  /** The call's result: the `Place` of an append, or a counter's count. */
+  /** The call's result: the `Place` of an append, a counter's count, or whether a job is new. */
   result?: unknown
 }
 

@@ -5,6 +5,7 @@ import type { Random } from '../../../../core/test/support/random.js'
 import { OneHost, TIMEOUT_MS } from '../one-host.js'
 import { Ledger } from './ledger.js'
 import { Excuses } from './rules/errors.js'
+import { TaskRuns } from './rules/queue.js'
 import { Repeats } from './rules/repeats.js'
 
 /** Longer than any fault that does not hand the log to the standby. */
@@ -31,6 +32,7 @@ export class Scene {
   readonly ledger = new Ledger()
   readonly excuses: Excuses
   readonly repeats: Repeats
+  readonly taskRuns: TaskRuns
   readonly #counts: TortureCounts
   #trace: Trace | undefined
   #failure: unknown
@@ -44,6 +46,7 @@ export class Scene {
     this.host = new OneHost(random, OPTIONS[setup])
     this.excuses = new Excuses(this.host.clock)
     this.repeats = new Repeats(this.host.clock, this.excuses)
+    this.taskRuns = new TaskRuns(this.excuses)
     this.#counts = counts
     this.#trace = trace
   }

@@ -1,6 +1,7 @@
 import type { Walrus } from '@walrus-log/actors'
 import { recordValue, type Sent } from './ledger.js'
 import { checkLease } from './rules/lease.js'
+import { openTasks } from './rules/queue.js'
 import { type Scene, STORE } from './scene.js'
 import type { Thread } from './thread.js'
 import { openTopics } from './topics.js'
@@ -55,6 +56,8 @@ export class Standby {
       }),
     )
     for (const sent of await Promise.all(appends)) scene.ledger.sent.push(sent)
+    const tasks = await openTasks(walrus)
+    for (let at = 0; at < Math.min(count, 3); at++) await tasks.add('standby', { id: recordValue(this.#id, at) })
     await walrus.close()
     this.#thread.end()
     scene.say('the standby has closed the log')
