@@ -81,9 +81,9 @@ export class JobQueue<In = unknown, Out = unknown> {
   readonly #codec: ValueCodec
 
   private constructor(topic: Topic<In>) {
-    const { client, place } = topic.parts
+    const { client, place, access } = topic.parts
     this.topic = topic
-    this.#service = new QueueClient(client, place)
+    this.#service = new QueueClient(client, place, access.groups.consumers)
     this.#codec = codecOf(place.config)
   }
 

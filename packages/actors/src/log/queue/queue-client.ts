@@ -4,6 +4,7 @@ import { queueMicrotask } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
+import type { OpenConsumer } from '../groups/group-client.js'
 import { randomId } from '../shared/machine.js'
 import { type QueueAnswer, type QueueOp, type QueueOperation, REQUEST_JOBS_MAX, type SentJob } from '../shared/queue.js'
 
@@ -23,10 +24,15 @@ export class QueueClient {
   #indexing: Promise<unknown> | undefined
   /** The calls of `finished` that are still wanted. */
   #waits = 0
+  #hasAbortedWaits = false
+  /** Is among the thread's consumers while there are waits, to learn that the log closes. */
+  readonly #waiter: OpenConsumer = { notice() {}, end: async () => this.#endWaits() }
+  readonly #consumers: Set<OpenConsumer>
 
-  constructor(client: LogClient, place: TopicPlace) {
+  constructor(client: LogClient, place: TopicPlace, consumers: Set<OpenConsumer>) {
     this.client = client
     this.place = place
+    this.#consumers = consumers
     this.#caller = randomId(client.machine)
   }
 
@@ -68,6 +74,7 @@ export class QueueClient {
   /** Waits until the job has finished, also through an outage. Resolves to null if there is no such job. */
   async finished(id: string, signal: AbortSignal | undefined): Promise<SentJob | null> {
     this.#waits++
+    this.#consumers.add(this.#waiter)
     this.#keepAlive.hold()
     try {
       for (;;) {
@@ -81,13 +88,18 @@ export class QueueClient {
       }
     } finally {
       this.#keepAlive.release()
-      if (--this.#waits === 0) this.#keepAlive.close()
-      if (this.#waits === 0 && signal?.aborted) this.endWaits()
+      this.#hasAbortedWaits ||= signal?.aborted === true
+      if (--this.#waits === 0) {
+        this.#keepAlive.close()
+        this.#consumers.delete(this.#waiter)
+        if (this.#hasAbortedWaits) this.#endWaits()
+      }
     }
   }
 
   /** Otherwise the requests would keep the process alive, or an attached thread from closing, for some seconds. */
-  endWaits(): void {
+  #endWaits(): void {
+    this.#hasAbortedWaits = false
     if (!this.client.isClosed) this.ask({ op: 'forget', caller: this.#caller }).catch(() => {})
   }
 }
