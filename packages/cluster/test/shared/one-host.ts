@@ -63,6 +63,7 @@ export class OneHost {
   readonly #options: OpenOptions
   readonly #uninstall = installVirtualTime()
   readonly #hosts = new SimulatedHosts()
+  readonly #elsewhere = new Set<string>()
   readonly #consumers = new Set<string>()
   readonly #declared = new Map<Thread, Parameters<SharedMachine['declare']>[0]>()
   #listener: { thread: Thread; accept(channel: Channel): void; hasKnocked: boolean } | undefined
@@ -82,12 +83,15 @@ export class OneHost {
     this.stores.mount(ROOT, ailingDisk(this.disk, ailment))
   }
 
-  /** Opens a plain log in a process of another host. It ends when its thread does. */
+  /** Opens a plain log in a process of another host, which keeps its disk. It ends when its thread does. */
   openElsewhere(name: string, options: OpenOptions): { thread: Thread; opened: Promise<Walrus> } {
     const root = path.join(DISKS, name, 'data')
-    const disk = new SimulatedDisk(this.#random)
-    disk.makeDirectory(root)
-    this.stores.mount(root, disk)
+    if (!this.#elsewhere.has(name)) {
+      const disk = new SimulatedDisk(this.#random)
+      disk.makeDirectory(root)
+      this.stores.mount(root, disk)
+      this.#elsewhere.add(name)
+    }
     const thread = new Thread(this.clock, this.#random)
     const opened = new Promise<Walrus>((resolve) => thread.post(() => resolve(this.#hosts.openMounted(root, options))))
     return { thread, opened }
@@ -291,7 +295,7 @@ export class OneHost {
       return { cancel() {} }
     }
     for (const sharer of this.sharers) this.kill(sharer)
-    switchTo({ ...this.sharers[0].main.machine, after })
+    switchTo({ ...new Thread(this.clock, this.#random).machine, after })
     for (const { log } of this.sharers) log.kill()
     for (let round = 0; round < 3; round++) {
       await ticks()
