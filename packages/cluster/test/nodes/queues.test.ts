@@ -1,21 +1,37 @@
 import { RECORD_BYTES_MAX } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
-import { NodeProcesses, until } from './node-processes.js'
+import { ClusterNode } from '#cluster/node/cluster-node.js'
+import { temporaryDirectory } from '../support/temporary.js'
+import { until } from './node-processes.js'
 
-test('the largest input is added, copied forward, and run after a failover', { tags: 'deep' }, async () => {
-  const nodes = new NodeProcesses()
-  await nodes.startAll(3)
-  const walrus = await Cluster.connect(nodes.addresses(), { timeoutMs: 120_000 })
+const HOST = '127.0.0.1'
+
+test('the largest input is copied forward on a data thread, and runs under the next leader', {
+  tags: 'deep',
+}, async () => {
+  const dataDir = temporaryDirectory()
+  const nodes: ClusterNode[] = []
+  onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))))
+  for (const nodeId of [1, 2, 3]) {
+    const ports = { raftHost: HOST, raftPort: 0, clientHost: HOST, clientPort: 0 }
+    const join = nodes.slice(0, 1).map(({ addresses }) => addresses.raft)
+    const leases = { leaseEntriesMax: 1_000_000, leaseCheckMs: 1000 }
+    nodes.push(await ClusterNode.join({ nodeId, dataDir, threads: 2, join, peers: [], ...ports, ...leases }))
+  }
+  const walrus = await Cluster.connect([`${HOST}:${nodes[0].addresses.client.port}`], { timeoutMs: 120_000 })
   onTestFinished(() => walrus.close())
   const jobs = await walrus.queue<Uint8Array, Uint8Array>('jobs', { codec: 'bytes' })
+  const partition = async () => (await walrus.clusterState())!.topics.find(({ name }) => name === 'jobs')!.partitions[0]
+  const leader = async () => nodes[(await partition()).holder - 1]
+  await until('the replica has moved', async () => (await leader()).moveReplica('jobs/0', 1))
+
   const input = Buffer.alloc(RECORD_BYTES_MAX - 'large'.length, 'input')
   expect(await jobs.add(input, { id: 'large' })).toEqual({ id: 'large', isNew: true })
-  const partition = async () => (await walrus.clusterState())!.topics.find(({ name }) => name === 'jobs')!.partitions[0]
   // Duplicates are garbage.
   for (let added = 0; added < 10; added++) await jobs.add(input.subarray(0, 10 * 1024 * 1024), { id: 'large' })
   await until('the job is copied forward', async () => (await partition()).first! > 0)
-  await nodes.kill((await partition()).holder)
+  await (await leader()).close()
   jobs.work((given) => Uint8Array.of(Number(input.equals(given))))
   expect([...(await jobs.result('large'))]).toEqual([1])
   expect(input.equals((await jobs.get('large'))!.input)).toBe(true)

@@ -44,7 +44,7 @@ export class QueueStory {
         timeoutMs: oneOf(random, [2000, 8000, 30_000]),
         parallel: oneOf(random, [2, 10]),
         concurrency: oneOf(random, [4, Number.POSITIVE_INFINITY]),
-        pauseMsMax: oneOf(random, [2000, 5000]),
+        pauseMsMax: oneOf(random, [500, 2000]),
       }
       world.say(`${size} nodes, with ${JSON.stringify(world.ways)} and ${JSON.stringify(options)}`)
       await world.grow(size)

@@ -63,6 +63,30 @@ test('a worker keeps its jobs while the other nodes elect a Raft leader, and thr
     expect(await scene.results('a')).toEqual(['a'])
   }))
 
+test('a worker keeps its jobs while its event loop is blocked, and when its forwarding thread is replaced', () =>
+  queueStory(1, async (scene) => {
+    const { world } = scene
+    const busy = await scene.holder(1)
+    await scene.add('a')
+    const idle = await scene.holder()
+    const resume = busy.process.stall(true)
+    await world.pass(15_000)
+    resume()
+    busy.process.connected.log.killForwarder()
+    await world.pass(15_000)
+    expect([busy.started, busy.aborted, idle.started]).toEqual([['a'], [], []])
+    await busy.finish()
+    expect(await scene.results('a')).toEqual(['a'])
+  }))
+
+test('a client says what to do if a node runs a release without queues', () =>
+  queueStory(1, async (scene) => {
+    await scene.add('a')
+    delete scene.world.nodes[0].node!.parts.dispatcher.parts.methods.queue
+    const message = expect.stringMatching(/queues need a newer release of walrus; upgrade all nodes$/)
+    await expect(scene.with((jobs) => jobs.counts())).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE', message })
+  }))
+
 test('the jobs of a worker that dies with the leader go to another worker', () =>
   queueStory(3, async (scene) => {
     const { world } = scene
