@@ -61,7 +61,10 @@ export const ENTRIES = {
     `${ACTORS}/journal/simulation/reminders`,
     ...below(`${ACTORS}/memory`, 'interleaving lane-slot-interleaving sync-words-interleaving'),
     ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/partitions kafka/simulation operations/pruning'),
-    ...below(`${CLUSTER}/applications`, 'bank local-records queues/seeds scheduling stories transactions'),
+    ...below(
+      `${CLUSTER}/applications`,
+      'bank local-records queues/seeds queues/storage scheduling stories transactions',
+    ),
     ...below(`${CLUSTER}/programs`, 'programs group-admin moving-partitions'),
     ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing threads'),
     ...below(`${CLUSTER}/world`, 'stories tier tier-backup tier-copies tiered'),

@@ -26,8 +26,8 @@ export const CLUSTER_QUEUE_RULES = [
   ]),
   inStory('connection has ended', "a closed connection ends its worker's polls", [
     API,
-    'source?.onClosed.«add»(endPolls)',
-    'has',
+    '«source»?.onClosed.add(endPolls)',
+    'undefined',
   ]),
   inStory('closed during an outage', 'the polls of a worker that has left are not repeated', [
     CALLS,

@@ -171,7 +171,7 @@ test('idle workers cause almost no events on their node, and still get jobs afte
     expect(await world.settled('the job is done', process.run(run), 200)).toBe('late')
   }))
 
-test('many waits for results do not block the worker of their process', () =>
+test('many waits for results do not block the worker of their process', { tags: 'deep' }, () =>
   queueStory(1, async (scene) => {
     const process = scene.process()
     const { results } = await scene.run(process, async (walrus) => {
@@ -182,7 +182,8 @@ test('many waits for results do not block the worker of their process', () =>
     await scene.world.pass(500)
     void process.run(async (walrus) => (await walrus.queue(QUEUE)).work((input) => input))
     expect(new Set(await scene.world.settled('the results', results, 2000))).toEqual(new Set(['input']))
-  }))
+  }),
+)
 
 test('the workers and waits of a deleted queue end', () =>
   queueStory(1, async (scene) => {
