@@ -4,6 +4,7 @@ import { Walrus } from '@walrus-log/actors'
 import { Cluster } from '#cluster/index.js'
 import { listenKafka } from '#kafka/index.js'
 import { Recorder } from './history.js'
+import { openJobs } from './jobs.js'
 import { insist, openCells, openTopics, Workload } from './workload.js'
 
 /** @type {{ addresses?: string[], brokers: string[], directory: string, seat: number, life: number }} */
@@ -22,6 +23,7 @@ const workload = new Workload(
   walrus,
   await insist(() => openTopics(walrus)),
   await insist(() => openCells(walrus, 1)),
+  await insist(() => openJobs(walrus)),
   {
     ...own,
     recorder: new Recorder(directory, own.life),

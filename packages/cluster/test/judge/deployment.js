@@ -9,7 +9,7 @@ import { reservePort } from '../support/ports.js'
 import { Network, PROXY_HOST } from './network.js'
 import { NoVerdict } from './verdict.js'
 
-/** @typedef {{ answered?: 'cell' | 'transaction' | 'kafka', isFinished?: boolean }} Progress a message from an application */
+/** @typedef {{ answered?: 'cell' | 'transaction' | 'kafka' | 'result', isFinished?: boolean }} Progress a message from an application */
 
 const IDS = [1, 2, 3]
 /** With two threads, a node has one port of each kind. The second thread starts only under load. */

@@ -102,7 +102,7 @@ export function* scheduleOf(random, names) {
  *
  * @param {import('./deployment.js').Deployment | import('./shared-deployment.js').SharedDeployment} deployment
  * @param {Fault} fault
- * @param {(line: string) => void} onBegin called with a description, just before each signal or cut
+ * @param {(line: string, victim: Member | undefined) => void} onBegin called just before each signal or cut. A cut's victim is the application that it isolates
  * @returns {Promise<number | undefined>} for a partition, the bytes that it held back
  */
 export async function inflict(deployment, fault, onBegin) {
@@ -115,12 +115,15 @@ export async function inflict(deployment, fault, onBegin) {
   const silentMs = Math.round(SILENT_MS_MIN + fault.length * (SILENT_MS_MAX - SILENT_MS_MIN))
   if (network !== undefined && fault.name in PARTITIONS) {
     const { directions, text } = PARTITIONS[fault.name](targets)
-    onBegin(`${fault.name}: no traffic ${text} for ${silentMs} ms`)
+    onBegin(
+      `${fault.name}: no traffic ${text} for ${silentMs} ms`,
+      directions.flat().includes(application.name) ? application : undefined,
+    )
     return network.partition(directions, silentMs)
   }
   const disturbances = SIGNALS[fault.name](targets).map(([member, signal]) => {
     const ms = signal === 'SIGSTOP' ? silentMs : Math.round(fault.length * DOWN_MS_MAX)
-    onBegin(`${fault.name}: ${signal} to ${member.name} for ${ms} ms`)
+    onBegin(`${fault.name}: ${signal} to ${member.name} for ${ms} ms`, member)
     return member.disturb(signal, ms)
   })
   await Promise.all(disturbances)

@@ -1,9 +1,12 @@
 // A checker that finds nothing may be blind. Each forgery plants one anomaly in a copy of a clean history, and the checker must report it.
 
+import { CONCURRENCY } from './history.js'
+import { checkJobs } from './jobs-checker.js'
 import { checkQueue } from './queue-checker.js'
 
 /** @typedef {import('./history.js').CellCall} CellCall */
 /** @typedef {import('./history.js').Entry} Entry */
+/** @typedef {import('./history.js').JobHistory} JobHistory */
 /** @typedef {import('./history.js').QueueHistory} QueueHistory */
 /** @typedef {import('./history.js').Write} Write */
 /** @typedef {import('./history.js').Writer} Writer */
@@ -105,14 +108,57 @@ export const QUEUE_FORGERIES = {
   job: ({ final }) => final['ticks/0'].splice(1, 1),
 }
 
-/** Returns the names of the forgeries that the queue checker misses. @param {QueueHistory} history */
-export function unnoticedInQueue({ writers, polls, final }) {
-  return Object.entries(QUEUE_FORGERIES).flatMap(([anomaly, forge]) => {
-    const copy = structuredClone({ writers, polls, final })
+/** The first run that has given a result. The faults begin later. @param {JobHistory} history */
+const firstRun = ({ runs, finalJobs }) =>
+  pick(
+    runs.filter(({ id, key }) => finalJobs[key].end === id).sort((left, right) => left.callUs - right.callUs),
+    0,
+  )
+/** @param {JobHistory} history */
+const duplicateAdd = ({ jobCalls }) => pick(jobCalls.filter(({ kind, out }) => kind === 'add' && out === false))
+
+/** @type {Record<import('./jobs-checker.js').JobAnomaly, (history: JobHistory) => void>} */
+export const JOB_FORGERIES = {
+  'lost-job': (history) => delete history.finalJobs[firstRun(history).key],
+  'new-twice'({ jobCalls }) {
+    jobCalls.push({ ...pick(jobCalls.filter(({ kind, out }) => kind === 'add' && out === true)), id: -1 })
+  },
+  'wrong-input'(history) {
+    const { id, key } = duplicateAdd(history)
+    history.finalJobs[key].input = id
+  },
+  'unexplained-end'(history) {
+    firstRun(history).outcome = 'unknown'
+  },
+  'changed-result'({ jobCalls }) {
+    pick(jobCalls.filter(({ out }) => typeof out === 'number')).out = -1
+  },
+  'repeated-run': (history) => history.runs.push({ ...firstRun(history), id: -1 }),
+  concurrency: (history) => history.runs.push(...Array(CONCURRENCY).fill(firstRun(history))),
+}
+
+/**
+ * Returns the names of the forgeries that a checker misses.
+ *
+ * @template History
+ * @param {History} history
+ * @param {Record<string, (history: History) => void>} forgeries
+ * @param {(history: History) => object} check
+ */
+function unnoticed(history, forgeries, check) {
+  return Object.entries(forgeries).flatMap(([anomaly, forge]) => {
+    const copy = structuredClone(history)
     forge(copy)
-    return anomaly in checkQueue(copy) ? [] : [anomaly]
+    return anomaly in check(copy) ? [] : [anomaly]
   })
 }
+
+/** @param {QueueHistory} history */
+export const unnoticedInQueue = ({ writers, polls, final }) =>
+  unnoticed({ writers, polls, final }, QUEUE_FORGERIES, checkQueue)
+/** @param {JobHistory} history */
+export const unnoticedInJobs = ({ jobCalls, runs, finalJobs, disturbances }) =>
+  unnoticed({ jobCalls, runs, finalJobs, disturbances }, JOB_FORGERIES, checkJobs)
 
 /** @param {CellCall[]} calls @param {CellCall['f']} f */
 const answered = (calls, f) => calls.filter((call) => call.f === f && call.outcome === 'ok')

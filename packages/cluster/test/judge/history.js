@@ -10,6 +10,8 @@ export const TOPICS = { left: 3, right: 2, copy: 3, audit: 2, ticks: 1 }
 /** The partitions to which the clients write. */
 export const KEYS = ['left/0', 'left/1', 'left/2', 'right/0', 'right/1']
 export const TICK_MS = 1000
+/** Of the job queue. Each worker alone could run as many. */
+export const CONCURRENCY = 3
 
 /**
  * @typedef {'ok' | 'fail' | 'unknown'} Outcome `fail` promises that the call had no effect
@@ -52,7 +54,18 @@ export const TICK_MS = 1000
  * @typedef {Call & CellFields} CellCall
  */
 /** @typedef {{ writers: Writer[], polls: Poll[], final: Record<string, Entry[]> }} QueueHistory `final` holds each partition's last contents */
-/** @typedef {QueueHistory & { cells: CellCall[] }} History */
+/**
+ * @typedef {number | 'cancelled' | 'failed' | 'missing'} JobEnd a number is the id of the run that has given the result
+ * @typedef {Call & { kind: 'add' | 'cancel' | 'result', key: string, out?: JobEnd | boolean | undefined }} JobCall the `out` of an add is `isNew`
+ * @typedef {Call & { kind: 'run', key: string, input: number, seat: number }} JobRun a call of the handler
+ * @typedef {object} JobHistory
+ * @property {JobCall[]} jobCalls
+ * @property {JobRun[]} runs
+ * @property {Record<string, { input: number | undefined, end: JobEnd }>} finalJobs
+ * @property {{ seat: number, beginUs: number, endUs: number }[]} disturbances when applications were killed, frozen or cut off, in order
+ */
+/** @typedef {QueueHistory & JobHistory & { cells: CellCall[] }} History */
+/** @typedef {Writer | Poll | CellCall | JobCall | JobRun} AnyCall */
 
 /** A monotonic clock that all processes of a machine share. */
 export const nowUs = () => Number(process.hrtime.bigint() / 1000n)
@@ -66,7 +79,7 @@ export class Recorder {
     this.#file = openSync(path.join(directory, `history-${life}.jsonl`), 'a')
   }
 
-  /** @param {number} id @param {Partial<Writer | Poll | CellCall>} fields */
+  /** @param {number} id @param {Partial<AnyCall>} fields */
   begin(id, fields) {
     this.#write({ id, outcome: 'unknown', callUs: nowUs(), ...fields })
   }
@@ -76,7 +89,7 @@ export class Recorder {
     this.#write({ id, committingUs: nowUs() })
   }
 
-  /** @param {number} id @param {Outcome} outcome @param {Partial<Writer | Poll | CellCall>} [fields] */
+  /** @param {number} id @param {Outcome} outcome @param {Partial<AnyCall>} [fields] */
   end(id, outcome, fields) {
     this.#write({ id, outcome, endUs: nowUs(), ...fields })
   }
@@ -87,9 +100,9 @@ export class Recorder {
   }
 }
 
-/** Reads the calls of all processes. @param {string} directory @returns {Omit<History, 'final'>} */
+/** Reads the calls of all processes. @param {string} directory @returns {Omit<History, 'final' | 'finalJobs' | 'disturbances'>} */
 export function readCalls(directory) {
-  /** @type {Map<number, Writer | Poll | CellCall>} */
+  /** @type {Map<number, AnyCall>} */
   const byId = new Map()
   for (const name of readdirSync(directory).filter((name) => name.endsWith('.jsonl'))) {
     // The last piece is empty, or a line that is still being written.
@@ -100,8 +113,10 @@ export function readCalls(directory) {
   }
   const calls = [...byId.values()]
   return {
-    writers: calls.filter((call) => call.kind !== 'poll' && call.kind !== 'cell'),
+    writers: calls.filter((call) => 'writes' in call),
     polls: calls.filter((call) => call.kind === 'poll'),
     cells: calls.filter((call) => call.kind === 'cell'),
+    jobCalls: /** @type {JobCall[]} */ (calls.filter(({ kind }) => ['add', 'cancel', 'result'].includes(kind))),
+    runs: calls.filter((call) => call.kind === 'run'),
   }
 }

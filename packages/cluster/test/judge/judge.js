@@ -7,6 +7,7 @@ import { until, untilReady } from '../chaos/member.js'
 import { Deployment } from './deployment.js'
 import { inflict } from './faults.js'
 import { nowUs, readCalls } from './history.js'
+import { endOf, openJobs } from './jobs.js'
 import { buildCellChecker } from './porcupine.js'
 import { SharedDeployment } from './shared-deployment.js'
 import { ANSWERS_MIN, judgeHistory } from './verdict.js'
@@ -16,7 +17,7 @@ import { openCells, openTopics } from './workload.js'
 /** @typedef {import('./workload.js').Topics} Topics */
 
 /** Each application must get these answers between two faults. On a slow machine, a fixed pause would leave a history of timeouts. */
-const RECOVERY_ANSWERS = { cell: 20, transaction: 7 }
+const RECOVERY_ANSWERS = { cell: 20, transaction: 7, result: 5 }
 /** A call with an unknown outcome may still take effect after its client has given up. */
 const SETTLE_MS = 3000
 /** The job has caught up if its last occurrence was due this recently. */
@@ -32,6 +33,8 @@ export class Judge {
   /** The successful calls of each kind, by seat. @type {Map<number, Record<string, number>>} */
   #answers = new Map()
   #finished = 0
+  /** @type {History['disturbances']} */
+  #disturbances = []
   /** @type {(error: unknown) => void} */
   #onFault = () => {}
 
@@ -71,6 +74,7 @@ export class Judge {
     const walrus = await deployment.startLog()
     const topics = await openTopics(walrus)
     const cells = await openCells(walrus, 0)
+    const jobs = await openJobs(walrus)
     await deployment.startApplications(({ answered, isFinished }, seat) => {
       if (isFinished) this.#finished++
       if (answered === undefined) return
@@ -79,12 +83,22 @@ export class Judge {
     })
     const heldBytes = await this.#disturb(schedule, seconds)
     await this.#finish()
+    await until(async () => {
+      const { waiting, delayed, running } = await jobs.counts()
+      return waiting + delayed + running > 0 ? 'the queue has unfinished jobs' : undefined
+    })
 
     const calls = readCalls(this.#directory)
     const finalReads = await readCells(cells, calls.cells)
     // If the stage or the job never catches up, judge the history all the same: its anomalies say more than the timeout.
     const lateness = await until(() => maybeLate(topics)).catch((error) => error)
-    const history = { ...calls, cells: [...calls.cells, ...finalReads], final: await readTopics(topics) }
+    const history = {
+      ...calls,
+      cells: [...calls.cells, ...finalReads],
+      final: await readTopics(topics),
+      finalJobs: await readJobs(jobs, calls.jobCalls),
+      disturbances: this.#disturbances,
+    }
     // Or this process would take over the log.
     if (deployment instanceof SharedDeployment) await walrus.close()
     deployment.kill()
@@ -112,11 +126,17 @@ export class Judge {
       if (elapsed() > seconds || this.#ended.signal.aborted) break
       /** @type {number[]} */
       let before = []
-      const bytes = await inflict(this.#deployment, fault, (line) => {
+      /** @type {number[]} */
+      const seats = []
+      let beginUs = 0
+      const bytes = await inflict(this.#deployment, fault, (line, victim) => {
+        beginUs ||= nowUs()
+        if (victim !== undefined) seats.push(this.#deployment.applications.indexOf(victim) + 1)
         before = this.#answersOf('transaction')
         log(line)
       })
       heldBytes.push(bytes)
+      for (const seat of seats) if (seat > 0) this.#disturbances.push({ seat, beginUs, endUs: nowUs() })
       const commits = this.#answersOf('transaction').map((count, at) => count - before[at])
       if (bytes !== undefined)
         log(`healed; ${bytes} bytes were held back, and the applications committed ${commits.join(', ')} transactions`)
@@ -165,6 +185,14 @@ function readCells(cells, calls) {
       return { ...call, kind: 'cell', f: 'read', outcome: 'ok', out, endUs: nowUs() }
     }),
   )
+}
+
+/** @param {import('./jobs.js').Jobs} jobs @param {History['jobCalls']} calls */
+async function readJobs(jobs, calls) {
+  /** @type {History['finalJobs']} */
+  const final = {}
+  for (const { key } of calls) final[key] ??= { input: (await jobs.get(key))?.input, end: await endOf(jobs, key) }
+  return final
 }
 
 /** @param {Topics} topics */

@@ -1,6 +1,7 @@
 // Turns a history into a verdict.
 
-import { CELL_FORGERIES, QUEUE_FORGERIES, unnoticedInQueue } from './forgeries.js'
+import { CELL_FORGERIES, JOB_FORGERIES, QUEUE_FORGERIES, unnoticedInJobs, unnoticedInQueue } from './forgeries.js'
+import { checkJobs } from './jobs-checker.js'
 import { checkQueue } from './queue-checker.js'
 
 /** The run found no anomaly, but proves nothing. */
@@ -10,7 +11,7 @@ export class NoVerdict extends Error {
 }
 
 /** With fewer successful calls of a kind, a history is too thin to judge. */
-export const ANSWERS_MIN = { cell: 200, transaction: 60, kafka: 10 }
+export const ANSWERS_MIN = { cell: 200, transaction: 60, kafka: 10, result: 100 }
 
 /**
  * Resolves to a summary of the checks. Rejects if there is an anomaly, or with `NoVerdict`.
@@ -21,13 +22,13 @@ export const ANSWERS_MIN = { cell: 200, transaction: 60, kafka: 10 }
  */
 export async function judgeHistory(history, checkCells, directory) {
   const { Ok, Illegal, Unknown } = await checkCells(history.cells, directory)
-  const anomalies = Object.entries({ 'not linearizable': Illegal, ...checkQueue(history) })
+  const anomalies = Object.entries({ 'not linearizable': Illegal, ...checkQueue(history), ...checkJobs(history) })
     .filter(([, texts]) => texts.length > 0)
     .map(([name, texts]) => `\n  ${name} (${texts.length}): ${texts.slice(0, 3).join('; ')}`)
   if (anomalies.length > 0) throw new Error(`the history has anomalies:${anomalies.join('')}`)
   if (Unknown.length > 0) throw new NoVerdict(`Porcupine ran out of time for ${Unknown.join(', ')}`)
 
-  const calls = [...history.cells, ...history.writers, ...history.polls]
+  const calls = [...history.cells, ...history.writers, ...history.polls, ...history.jobCalls]
   /** @param {string} kind @param {import('./history.js').Outcome} outcome */
   const count = (kind, outcome) => calls.filter((call) => call.kind === kind && call.outcome === outcome).length
   for (const [kind, least] of Object.entries(ANSWERS_MIN))
@@ -42,8 +43,10 @@ export async function judgeHistory(history, checkCells, directory) {
     `calls of entities (${outcomes('cell')}): all ${Ok.length} entities are linearizable`,
     `transactions (${outcomes('transaction')}), and Kafka's (${outcomes('kafka')}): no anomaly`,
     `plain appends (${outcomes('send')}) and polls (${outcomes('poll')}): no anomaly`,
-    `${final['audit/0'].length + final['audit/1'].length} records through the stage, and ${final['ticks/0'].length} occurrences of the job: each exactly once`,
-    `${Object.keys({ ...CELL_FORGERIES, ...QUEUE_FORGERIES }).length} forgeries of this history: each was noticed`,
+    `${final['audit/0'].length + final['audit/1'].length} records through the stage, and ${final['ticks/0'].length} occurrences of the recurring record: each exactly once`,
+    `adds of jobs (${outcomes('add')}), cancels (${outcomes('cancel')}) and results (${outcomes('result')}): no anomaly`,
+    `${history.runs.length} runs of ${new Set(history.runs.map(({ key }) => key)).size} jobs: a fault of its worker explains each repetition`,
+    `${Object.keys({ ...CELL_FORGERIES, ...QUEUE_FORGERIES, ...JOB_FORGERIES }).length} forgeries of this history: each was noticed`,
   ]
 }
 
@@ -51,7 +54,7 @@ export async function judgeHistory(history, checkCells, directory) {
 async function requireForgeriesNoticed(history, checkCells) {
   const unnoticed = []
   try {
-    unnoticed.push(...unnoticedInQueue(history))
+    unnoticed.push(...unnoticedInQueue(history), ...unnoticedInJobs(history))
     for (const [name, forge] of Object.entries(CELL_FORGERIES))
       if ((await checkCells(forge(structuredClone(history.cells)))).Illegal.length === 0) unnoticed.push(name)
   } catch (cause) {

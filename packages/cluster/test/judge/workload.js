@@ -3,6 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
 import { KEYS, nowUs, TICK_MS, TOPICS } from './history.js'
+import { startJobs } from './jobs.js'
 
 /** @typedef {import('@walrus-log/actors').Walrus} Walrus */
 /** @typedef {import('./history.js').Entry} Entry */
@@ -16,7 +17,7 @@ import { KEYS, nowUs, TICK_MS, TOPICS } from './history.js'
  * @property {number} life unique to the process
  * @property {string[]} brokers
  * @property {import('./history.js').Recorder} recorder
- * @property {(kind: 'cell' | 'transaction' | 'kafka') => void} onAnswered
+ * @property {(kind: 'cell' | 'transaction' | 'kafka' | 'result') => void} onAnswered
  */
 
 /** After these errors, the documentation promises that nothing is appended. `ROLLED_BACK` is the workload's own. */
@@ -29,6 +30,7 @@ const REFUSALS = new Set([
   'INVALID_ARGUMENT',
   'UNKNOWN_MESSAGE',
 ])
+const JOB_CLIENTS = 3
 const CELL_CLIENTS = 3
 const CELLS_IN_USE = 4
 /** Cells are replaced after this long, because the cost of checking one grows exponentially with its unanswered calls. */
@@ -85,6 +87,7 @@ export class Workload {
   #walrus
   #topics
   #cells
+  #jobs
   #options
   #recorder
   #serial = 0
@@ -94,11 +97,12 @@ export class Workload {
   /** @type {Promise<void>[]} */
   #clients = []
 
-  /** @param {Walrus} walrus @param {Topics} topics @param {Cells} cells @param {WorkloadOptions} options */
-  constructor(walrus, topics, cells, options) {
+  /** @param {Walrus} walrus @param {Topics} topics @param {Cells} cells @param {import('./jobs.js').Jobs} jobs @param {WorkloadOptions} options */
+  constructor(walrus, topics, cells, jobs, options) {
     this.#walrus = walrus
     this.#topics = topics
     this.#cells = cells
+    this.#jobs = jobs
     this.#options = options
     this.#recorder = options.recorder
   }
@@ -112,9 +116,11 @@ export class Workload {
     )
     this.#clients = [this.#useQueue(), this.#useQueue(), this.#useKafka()]
     for (let at = 0; at < CELL_CLIENTS; at++) this.#clients.push(this.#useCells(CELL_CLIENTS * life + at))
+    const step = startJobs(this.#jobs, this.#options, () => this.#unique())
+    for (let at = 0; at < JOB_CLIENTS; at++) this.#clients.push(this.#useJobs(step))
   }
 
-  /** Resolves once the clients have ended their last calls. The entities, the stage and the job continue. */
+  /** Resolves once the clients have ended their last calls. The entities, the stage, the worker and the recurring record continue. */
   async finish() {
     this.#isRunning = false
     await Promise.all(this.#clients)
@@ -122,6 +128,11 @@ export class Workload {
 
   #unique() {
     return this.#options.life * 10_000_000 + ++this.#serial
+  }
+
+  /** @param {() => Promise<boolean>} step */
+  async #useJobs(step) {
+    for (; this.#isRunning; await pause(10 + below(60))) if (await step()) this.#options.onAnswered('result')
   }
 
   /** @param {number} client */
