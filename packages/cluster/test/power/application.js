@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { Cluster, Walrus } from '../../../../dist/index.js'
 import * as appends from './loads/appends.js'
+import { queue } from './loads/queue.js'
 import * as services from './loads/services.js'
 import * as upkeep from './loads/upkeep.js'
 import { Promises } from './promises.js'
@@ -16,7 +17,7 @@ import { verify } from './verify.js'
 import { maybeBackUp, maybeRead, plainTopics } from './without-writer.js'
 
 /** @type {Record<string, import('./loads/load.js').Load>} */
-const LOADS = { ...appends, ...services, ...upkeep }
+const LOADS = { ...appends, ...services, ...upkeep, queue }
 const NODES = 3
 
 /** @type {import('./workplace.js').Job} */

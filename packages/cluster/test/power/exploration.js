@@ -24,7 +24,7 @@ const SHARES = [0, 0.5, 0.5, 0.9, 1]
 export class Exploration {
   rounds = 0
   /** The disks that were checked, those on which readers were told to replay first, and the cuts in each kind of work. */
-  counts = { disks: 0, refusals: 0, compaction: 0, compression: 0, checkpoint: 0 }
+  counts = { disks: 0, refusals: 0, compaction: 0, compression: 0, checkpoint: 0, trim: 0 }
   /** @type {string[]} */
   faults = []
   #setup

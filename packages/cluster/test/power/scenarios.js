@@ -26,6 +26,8 @@ export const SCENARIOS = {
   transactions: { loads: 'transactions' },
   schedules: { loads: 'schedules' },
   entities: { loads: 'entities' },
+  queue: { loads: 'queue', work: ['trim'] },
+  'shared-queue': { loads: 'queue', open: { shared: true }, processes: 2, kills: 1, steps: 60, work: ['trim'] },
   backup: { loads: 'retention backup', disks: 2 },
   unsynced: { loads: 'unsynced', steps: 400 },
   shared: {

@@ -1,6 +1,7 @@
 // What an operator does after a power failure, before anything has opened the log for writing.
 
 import { Walrus } from '../../../../dist/index.js'
+import { auditJobs } from './loads/queue.js'
 import { audit, markShown } from './records.js'
 
 /** @import { Promises, Topic } from './promises.js' */
@@ -46,6 +47,7 @@ export const maybeRead = (promises, directory, namespace = 'default') =>
       if (namespace === 'default') await audit(promises, topic, { mayBeTrimmed: true, isOrdered: false })
       await markShown(promises, topic)
     }
+    if (promises.marked('added', 0).length > 0) await auditJobs(promises, await walrus.queue('queue'))
   })
 
 /** @param {string} directory @param {string} target */

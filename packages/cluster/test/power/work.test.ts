@@ -25,6 +25,12 @@ test('compressions, compactions and checkpoints are told apart by their files', 
   ])
 })
 
+test("a queue's trim has the flushes around the removal of a segment", () => {
+  const flushes = Array<string>(10).fill('flush')
+  const entries = journalOf(...flushes, `removed ${SEGMENT.replace('/t/', '/queue/')}.log`, ...flushes)
+  expect(spansOf(entries)).toEqual([{ work: 'trim', from: 3, to: 17 }])
+})
+
 test('abandoned work, and the replay after a kill, are no evidence', () => {
   const entries = journalOf(
     ...[`created ${SEGMENT}.log.tmp`, `removed ${SEGMENT}.log.tmp`],
