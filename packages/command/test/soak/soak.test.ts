@@ -6,7 +6,7 @@ import { Deployment } from './deployment.js'
 
 const OPERATIONS = [
   ...['topic', 'append', 'producer', 'closed-producer', 'break', 'consumer'],
-  ...['transaction', 'schedule', 'entity', 'actor', 'console'],
+  ...['transaction', 'schedule', 'entity', 'actor', 'console', 'small-queue'],
 ]
 /** How often a round runs each operation. */
 const TIMES = 200
@@ -50,4 +50,21 @@ test.each([
     before = after
   }
   expect(Object.fromEntries(growing)).toEqual({})
+})
+
+test.each([
+  ['one host', false],
+  ['a shared log', true],
+])('a thousand idle queues with workers start no thread on %s', async (_, shared) => {
+  const deployment = new Deployment(temporaryDirectory())
+  onTestFinished(() => deployment.stop())
+  await deployment.start({ nodes: 0, shared, paddingBytes: 0, durability: 'os' })
+  const threadsAfter = async (times: number) => {
+    await deployment.call('repeat', { name: 'idle-queue', times, parallel: 16 })
+    const threads = Object.values(await deployment.probe()).flatMap((usage) => usage.threads)
+    // The threads of a pool come and go.
+    return threads.filter(({ name }) => !name.startsWith('pool')).length
+  }
+  const before = await threadsAfter(16)
+  expect(await threadsAfter(1000)).toBe(before)
 })

@@ -21,8 +21,8 @@ const COUNT_SLACK = 4
 /** The most that the segments of a topic without records take. */
 const EMPTY_BYTES_MAX = 1024
 
-/** The topics that Walrus writes for itself, and the compacted topic of the workload. */
-const SELF_CLEANING = /^(__|counters|journal\.|profiles$)/
+/** The topics that Walrus writes for itself, and the workload's compacted topic and queues. */
+const SELF_CLEANING = /^(__|counters|journal\.|profiles$|(small-)?queue$)/
 
 /** The workload's topics that keep their records for two minutes. */
 const RETAINED = /^(events|jobs|jobs\.dead|orders)$/

@@ -3,6 +3,7 @@
 //   append, producer, transaction, schedule, and the connections ──▶ events ──▶ a reader, which counts each record
 //   each ──▶ jobs ── each ──▶ counted by the handler, or from jobs.dead
 //   transform ──▶ orders ── transform ──▶ events
+//   queue, small-queue ──▶ their queues ──▶ counted by the worker, or from the result
 //
 // Every record has a source and a number, so the check that none is lost or duplicated needs constant memory.
 
@@ -20,6 +21,7 @@ import counter from './counter.actor.js'
 /** @typedef {import('@walrus-log/actors').Walrus} Walrus */
 /** @typedef {{ source: string, number: number, padding?: string }} Numbered */
 /** @typedef {import('@walrus-log/actors').Topic<Numbered>} Topic */
+/** @typedef {import('@walrus-log/actors').JobQueue<Numbered, Numbered>} JobQueue */
 /**
  * @typedef {object} WorkloadOptions
  * @property {string[]} addresses of the nodes' client ports; empty on one host
@@ -32,6 +34,9 @@ import counter from './counter.actor.js'
 const SHORT = /** @type {const} */ ({ codec: 'json', partitions: 2, segmentMs: 20_000, retention: { ms: 120_000 } })
 /** The number of entities that are never deleted, and of the keys of the compacted topic. */
 const KEYS = 32
+/** A queue with default settings levels off only after several times the 100,000 jobs that it keeps. */
+const JOBS_PER_CALL = 500
+const SMALL_LIMITS = { concurrency: 4, concurrencyPerTenant: 1, keepMax: 100, keepMs: 60_000, keepFailedMs: 60_000 }
 const TIMEOUT_MS = 120_000
 const RETRY_MS = 200
 const ECHO = new URL('./echo.actor.js', import.meta.url)
@@ -113,6 +118,35 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       .transform(forward, { retryMs: [10] })
       .catch(onFault),
   )
+  const defaultQueue = lazy(async () => {
+    const queue = /** @type {JobQueue} */ (await walrus.queue('queue'))
+    const handle = (/** @type {Numbered} */ value) => {
+      see({ value })
+      return value
+    }
+    queue.work(handle, { parallel: 100 }).closed.catch(onFault)
+    return queue
+  })
+  const smallQueue = lazy(async () => {
+    const queue = /** @type {JobQueue} */ (await walrus.queue('small-queue', SMALL_LIMITS))
+    // The oldest job must not keep the later records.
+    await queue.add({ source: 'never', number: 0 }, { afterMs: 1e10 })
+    /** @type {import('@walrus-log/actors').JobHandler<Numbered, Numbered>} */
+    const handle = (value, { attempt, progress }) => {
+      progress(attempt)
+      if (value.number % 7 === 0 || (value.number % 3 === 0 && attempt === 1)) throw new Error('job failed')
+      return value
+    }
+    queue.work(handle, { parallel: 4, retryMs: [1], timeoutMs: TIMEOUT_MS }).closed.catch(onFault)
+    return queue
+  })
+  /** Opens a queue with a worker, and runs one job. @param {string} name */
+  const usedQueue = async (name) => {
+    const queue = await walrus.queue(name)
+    const worker = queue.work((input) => input)
+    assert.equal(await queue.result((await queue.add(name)).id), name)
+    return worker
+  }
   const page = lazy(() => listenConsole(walrus, { port: 0 }))
   const broker = lazy(kafkaAddress)
   /** @param {number} round */
@@ -190,6 +224,26 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       void stage()
       return orders.append(numbered('transform'))
     },
+    async queue() {
+      const queue = await defaultQueue()
+      const added = await queue.addAll(Array.from({ length: JOBS_PER_CALL }, () => ({ input: numbered('queue') })))
+      await queue.result(added[JOBS_PER_CALL - 1].id)
+    },
+    async 'small-queue'(round) {
+      const [queue, value] = [await smallQueue(), numbered('small-queue')]
+      const isCancelled = round % 5 === 0
+      const options = { id: `id ${round}`, tenant: `tenant ${round}`, afterMs: isCancelled ? 1e10 : round % 2 }
+      const { id } = await queue.add({ ...value, padding }, options)
+      if (isCancelled) await queue.cancel(id)
+      const code = isCancelled ? 'JOB_CANCELLED' : value.number % 7 === 0 ? 'JOB_FAILED' : undefined
+      see({ value: code ? await assert.rejects(queue.result(id), { code }).then(() => value) : await queue.result(id) })
+    },
+    async 'new-queue'(round) {
+      await (await usedQueue(`new-queue-${round}`)).close()
+      await walrus.deleteTopic(`new-queue-${round}`)
+    },
+    // Only for soak.test.ts, because these queues stay.
+    'idle-queue': (round) => usedQueue(`idle-${round}`),
     compaction: (round) => profiles.append({ source: 'profiles', number: round }, { key: `key ${round % KEYS}` }),
     async journal() {
       await (await journaled()).ask.with({ timeout: TIMEOUT_MS }).add('')
