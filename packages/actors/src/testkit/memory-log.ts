@@ -59,7 +59,8 @@ export class MemoryLog {
     checkNewTopicName(name, [...this.#topics.keys()])
     // The creation time distinguishes a recreated topic from the old one, so it must increase even if the clock has not moved.
     this.#createdMs = Math.max(Date.now(), this.#createdMs + 1)
-    const config = newTopicConfig(name, request, { durability: 'disk', createdMs: this.#createdMs })
+    const marked = request.owner === 'queue' ? { ...request, features: ['queues'] } : request
+    const config = newTopicConfig(name, marked, { durability: 'disk', createdMs: this.#createdMs })
     const topic = { config, partitions: Array.from({ length: config.partitions }, () => this.#newPartition()) }
     this.#topics.set(name, topic)
     return topic
