@@ -62,7 +62,7 @@ describe('every call has the same outcome everywhere', () => {
       places(),
       async (place, see) => {
         const scene = await setScene(place.walrus, `deleted-${by}-${isRecreated}`)
-        for (const { name } of [scene.topic, scene.dead]) {
+        for (const { name } of [scene.topic, scene.dead, scene.queue.topic]) {
           await place[by].deleteTopic(name)
           if (isRecreated) await (await place[by].topic(name, { codec: 'json' })).appendBatch(numbers(20, 30))
         }

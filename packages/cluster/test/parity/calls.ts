@@ -40,12 +40,16 @@ async function toArray<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return found
 }
 
-/** The topic `name` has the records 0 to 3. The group `idle` has handled them, except for the dead letters 1 and 2. */
+/**
+ * The topic `name` has the records 0 to 3. The group `idle` has handled them, except for the dead letters 1 and 2. The queue has
+ * the jobs `done` and `later`, and a worker that takes no more.
+ */
 export async function setScene(walrus: Walrus, name: string) {
-  const [topic, dead, entities] = await Promise.all([
+  const [topic, dead, entities, queue] = await Promise.all([
     walrus.topic<number>(name, { codec: 'json' }),
     walrus.topic<number>(`${name}.dead`, { codec: 'json' }),
     walrus.entities(counter, { topic: `${name}.counters`, partitions: 1 }),
+    walrus.queue<number, number>(`${name}.jobs`),
   ])
   await topic.appendBatch([0, 1, 2, 3], { key: name })
   const refuse = ({ value }: LogRecord<number>): void => {
@@ -63,7 +67,16 @@ export async function setScene(walrus: Walrus, name: string) {
   const subscription = await walrus.subscribe(`${name}.counters`, actor, { group: 'watcher', from: 'end' })
   const stored = await walrus.storedEntities(entities.topic)
   const producer = topic.producer()
-  return { walrus, name, topic, dead, producer, consumer, worker, stage, entities, stored, actor, subscription }
+  await queue.addAll([
+    { input: 1, id: 'done' },
+    { input: 2, id: 'later', afterMs: DAY_MS },
+  ])
+  const runner = queue.work((input) => -input)
+  runner.closed.catch(() => {})
+  await queue.result('done')
+  runner.parallel = 0
+  const parts = { producer, consumer, worker, stage, entities, stored, actor, subscription, queue, runner }
+  return { walrus, name, topic, dead, ...parts }
 }
 
 export type Scene = Awaited<ReturnType<typeof setScene>>
@@ -139,6 +152,22 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'Topic.runScheduled': ({ dead }, options) => dead.runScheduled('daily', options),
   'Topic.trim': ({ topic }, options) => topic.trim({ ...options, before: 2 }),
   'Topic.alter': ({ topic }, options) => topic.alter({ ...options, partitions: 2 }),
+
+  'Walrus.queue': async ({ walrus, queue }, options) => (await walrus.queue(queue.topic.name, options)).topic.config,
+  'QueueWorker.parallel': ({ runner }) => runner.parallel,
+  'QueueWorker.close': ({ runner }, options) => runner.close(options),
+  'JobQueue.work': ({ queue }) => queue.work((input) => input).close(),
+  'JobQueue.pause': ({ queue }, options) => queue.pause(options),
+  'JobQueue.add': ({ queue }, options) => queue.add(3, { ...options, id: 'new' }),
+  'JobQueue.addAll': ({ queue }, options) => queue.addAll([{ input: 4, id: 'done' }], options),
+  'JobQueue.get': ({ queue }, options) => queue.get('done', options),
+  'JobQueue.result': ({ queue }, options) => queue.result('done', options),
+  'JobQueue.cancel': ({ queue }, options) => queue.cancel('later', options),
+  'JobQueue.retry': ({ queue }, options) => queue.retry('later', options),
+  'JobQueue.counts': ({ queue }, options) => queue.counts(options),
+  'JobQueue.list': ({ queue }, options) => queue.list('waiting', options),
+  'JobQueue.clear': ({ queue }, options) => queue.clear('waiting', options),
+  'JobQueue.resume': ({ queue }, options) => queue.resume(options),
 
   'Subscription.lag': ({ subscription }, options) => subscription.lag(options),
   'Subscription.stats': ({ subscription }) => subscription.stats(),
