@@ -10,6 +10,7 @@ import { joinedTests } from './joined.js'
 import { outageTests } from './outage.js'
 import { pauseTests } from './pauses.js'
 import { programTests } from './programs.js'
+import { queueTests } from './queues.js'
 import { recordTests } from './records.js'
 import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
@@ -26,6 +27,8 @@ const cluster = clusterHost()
 const secured = securedHost()
 
 function sharedTests(host: Host): void {
+  // These come first, because one of them backs up the whole log.
+  describe('queues', () => queueTests(host))
   recordTests(host)
   retentionTests(host)
   groupTests(host)
@@ -41,6 +44,7 @@ function sharedTests(host: Host): void {
 
 describe.each([log, shared, cluster])('with a $kind', sharedTests)
 describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
+describe('queues in the test kit', () => queueTests('test kit'))
 
 describe.each([log, shared, cluster])('a blocked member with a $kind', blockedTests)
 describe('credentials', () => securedTests(secured))

@@ -10,6 +10,8 @@ export interface Host {
   readonly kind: 'log' | 'shared log' | 'cluster' | 'secured cluster'
   /** `rights` are the documented rights for the test's operations. On a secured cluster, the client has only these. */
   walrus(rights: Partial<Rights>): Promise<Walrus>
+  /** Acts like another process of the same log. */
+  peer?(): Promise<Walrus>
 }
 
 /** The rights to produce to a topic and consume it in the given groups. */
@@ -55,15 +57,15 @@ export function logHost(): Host {
 
 /** The tests use the second opener of the directory, whose calls go through the socket. */
 export function sharedLogHost(): Host {
-  const walrus = shared(async (atEnd) => {
+  const both = shared(async (atEnd) => {
     const directory = temporaryDirectory(atEnd)
     const owner = await Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
     atEnd(() => owner.close())
     const opened = await Walrus.open(directory, { shared: true })
     atEnd(() => opened.close())
-    return opened
+    return { owner, opened }
   })
-  return { kind: 'shared log', walrus }
+  return { kind: 'shared log', walrus: async () => (await both()).opened, peer: async () => (await both()).owner }
 }
 
 /** Three `walrus serve` processes. A test that stops a node must restart it. */
@@ -76,8 +78,14 @@ export function clusterHost(): ClusterHost {
     atEnd(() => walrus.close())
     return { nodes, addresses, walrus }
   })
+  const peer = shared(async (atEnd) => {
+    const walrus = await Cluster.connect((await started()).addresses)
+    atEnd(() => walrus.close())
+    return walrus
+  })
   return {
     kind: 'cluster',
+    peer,
     walrus: async () => (await started()).walrus,
     addresses: async () => (await started()).addresses,
     async nodes() {
