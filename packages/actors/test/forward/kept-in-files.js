@@ -65,6 +65,7 @@ export default function keptInFiles(data) {
     resumeProducer: unsupported,
     schedule: unsupported,
     transact: unsupported,
+    queue: unsupported,
     scheduledCount: unsupported,
     scheduledRecords: unsupported,
     histories: unsupported,

@@ -30,7 +30,7 @@ test('the largest input is copied forward on a data thread, and runs under the n
   expect(await jobs.add(input, { id: 'large' })).toEqual({ id: 'large', isNew: true })
   // Duplicates are garbage.
   for (let added = 0; added < 10; added++) await jobs.add(input.subarray(0, 10 * 1024 * 1024), { id: 'large' })
-  await until('the job is copied forward', async () => (await partition()).first! > 0)
+  await until('the job is copied forward', async () => (await jobs.topic.stats()).partitions[0].first > 0)
   await (await leader()).close()
   jobs.work((given) => Uint8Array.of(Number(input.equals(given))))
   expect([...(await jobs.result('large'))]).toEqual([1])

@@ -94,6 +94,7 @@ const CASES: Cases = {
   scheduledRecords: () => [{ topic: 'trips', createdMs: createdMs['trips'], limit: 10, key: null }],
   follow: (key) => [key, 0, 1000],
   offsetOfTime: (key) => [key, 0],
+  queue: () => [{ op: 'counts', topic: 'jobs', createdMs: createdMs['jobs'] }],
   FETCH: 'FETCH trips 1 0',
   GET: 'GET trips',
   attend: () => [member()],
@@ -193,8 +194,9 @@ function needsOf(name: Name): { just: Partial<Rights>; without: Partial<Rights> 
   const args = (name === 'appendMany' ? [MAIN_KEY] : argsOf(name, MAIN_KEY)) as never
   if ('topic' in line) {
     const [topic, group] = [line.topic(args), line.group?.(args)]
-    const right = line.needs === 'describe' ? 'consume' : line.needs
-    const without = { admin: OTHERS, [right]: OTHERS, ...(line.needs === 'describe' && { produce: OTHERS }) }
+    const needs = typeof line.needs === 'string' ? line.needs : line.needs(args)
+    const right = needs === 'describe' ? 'consume' : needs
+    const without = { admin: OTHERS, [right]: OTHERS, ...(needs === 'describe' && { produce: OTHERS }) }
     const onGroup = group === undefined ? [] : [{ just: { group: [group] }, without: { group: OTHERS } }]
     return [{ just: { [right]: [topic] }, without }, ...onGroup]
   }
@@ -265,6 +267,7 @@ beforeAll(async () => {
     const request = topic === '__cursors' ? {} : { partitions: 2, codec: 'utf8' as const }
     createdMs[topic] = (await admin.openTopic(topic, request)).createdMs
   }
+  createdMs['jobs'] = (await admin.openTopic('jobs', { owner: 'queue' })).createdMs
   const route = await until('a partition is in the data thread', async () => {
     await node.moveReplica(THREAD_KEY, 1)
     const visit = { ...main, caKey, token: secretTokenOf(secret) }
@@ -478,6 +481,6 @@ describe('transactions', () => {
 test('without a secret, the client port still refuses node calls and token management', async () => {
   const { port } = (await startNode({})).addresses.client
   expect((await send({ port }, 'status', undefined, false)).outcome).toBe('done')
-  for (const name of NAMES.filter((one) => ['node', 'secret'].includes(RIGHTS_TABLE[one].needs)))
+  for (const name of NAMES.filter((one) => ['node', 'secret'].includes(RIGHTS_TABLE[one].needs as string)))
     expect((await send({ port }, name, undefined, false)).outcome, name).toBe('FORBIDDEN')
 })
