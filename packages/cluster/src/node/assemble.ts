@@ -230,7 +230,7 @@ function coreOf(base: NodeBase, { own, system, binding }: NodeEnvironment, setup
     hasStore: binding !== undefined,
     limitsOf: (topic) =>
       limitsOf(settings, {
-        isOwn: isOwnTopic(topic),
+        hasService: isOwnTopic(topic) || catalog.topics.get(topic)?.settings?.owner === 'queue',
         copies: catalog.topics.get(topic)?.copies ?? 1,
         syncMsMax: FAILURE_TIMEOUT_MS,
       }),

@@ -170,13 +170,13 @@ const REPLICA_BEAT_MS = 250
 /** The first replica in line starts a failover one heartbeat after the leader is found missing, the second after two, and so on. */
 const RECOVER_MS = REPLICA_BEAT_MS
 
-/** `isOwn`: an internal topic, whose leases never roll over. */
+/** `hasService`: an internal topic or a queue. Its leases never roll over, because each new leader replays the log, and waits for the clients. */
 export function limitsOf(
   { leaseEntriesMax, leaseCheckMs }: FilledNodeOptions,
-  { isOwn, copies, syncMsMax }: { isOwn: boolean; copies: number; syncMsMax: number },
+  { hasService, copies, syncMsMax }: { hasService: boolean; copies: number; syncMsMax: number },
 ): PartitionLimits {
   return {
-    leaseEntriesMax: isOwn ? Number.MAX_SAFE_INTEGER : leaseEntriesMax,
+    leaseEntriesMax: hasService ? Number.MAX_SAFE_INTEGER : leaseEntriesMax,
     leaseCheckMs: Math.max(leaseCheckMs, LEASE_CHECK_MS_MIN),
     copiesWanted: copies,
     syncMsMax,

@@ -108,6 +108,7 @@ export class WaitingCalls {
     const nowMs = this.#machine.nowMs()
     const { isLeader, committed } = this.#partition
     const isOver = ({ beyond, untilMs }: WaitingReader): boolean => !isLeader || committed > beyond || nowMs > untilMs
+    if (!this.#readers.some(isOver)) return
     const over = this.#readers.filter(isOver)
     this.#readers = this.#readers.filter((reader) => !isOver(reader))
     for (const { resolve } of over) resolve()

@@ -247,8 +247,8 @@ export interface Leadership {
 /** The maximum number of partitions in one call of `leaders`. */
 export const LEADERS_MAX = 4096
 
-/** The longest wait of a worker's `take` or `beat`. It is long, because a thousand idle queues must cost nothing. */
-export const QUEUE_POLL_MS = 120_000
+/** The longest wait of a worker's `take` or `beat`. It is long, so that idle queues cost little. Pings and TCP's keepalive find dead connections. */
+export const QUEUE_POLL_MS = 600_000
 
 /** How long a node may hold the call before its time limit begins. */
 export function waitMsOf(name: keyof NodeCalls, args: readonly unknown[]): number {

@@ -1,5 +1,5 @@
 import { below } from '../../../../core/test/support/random.js'
-import { chosen, OUTAGES, oneOf } from '../../world/events.js'
+import { chosen, moveReplicas, OUTAGES, oneOf } from '../../world/events.js'
 import { World, type WorldNode } from '../../world/world.js'
 import { adoptBackup, Backups } from '../backups.js'
 import { type BankEvent, chooseEvents, Faults } from '../bank-events.js'
@@ -23,7 +23,6 @@ export class QueueStory {
   constructor(seed: number, trace?: (line: string) => void) {
     this.world = new World(seed, trace)
     const { random, ways, net } = this.world
-    ways.leaseEntriesMax = oneOf(random, [30, 1000, 1000])
     ways.threads = oneOf(random, [3, 1])
     ways.syncMsMax = oneOf(random, [1, 10, 100])
     // This also makes the service write checkpoints, and trim.
@@ -92,6 +91,7 @@ export class QueueStory {
       },
     ]
     for (let count = 3 + below(random, 4); count > 0; count--) {
+      if (random() < 0.3) moveReplicas(world, [`${QUEUE}/0`], 2000)
       const endFault = faults.inject(noting(oneOf(random, kinds)), random() < 0.7 ? this.#leader() : undefined)
       if (endFault !== undefined) world.clock.after(random() * oneOf(random, [100, 3000, 25_000]), endFault)
       await world.pass(random() * oneOf(random, [10, 300, 8000]))

@@ -119,7 +119,7 @@ export const queueStory = (
 ) =>
   withProcesses(async () => {
     const world = new World(1)
-    Object.assign(world.ways, { leaseEntriesMax: 1_000_000 }, ways)
+    Object.assign(world.ways, ways)
     if (hasStore) new WorldStore(world)
     await world.grow(nodes)
     await world.pass(2000)

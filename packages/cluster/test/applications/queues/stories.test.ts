@@ -100,6 +100,19 @@ test('the jobs of a worker that dies with the leader go to another worker', () =
     expect([dying.started, other.started]).toEqual([['a'], ['a']])
   }))
 
+test("a queue's lease does not rotate, because each new leader would wait for a dead worker again", () =>
+  queueStory(
+    3,
+    async (scene) => {
+      await scene.add('first')
+      const { lease } = await scene.partition()
+      await scene.add(...numbers(0, 30).map(String))
+      await scene.world.pass(3000)
+      expect(await scene.partition()).toMatchObject({ lease })
+    },
+    { leaseEntriesMax: 10 },
+  ))
+
 test('a worker whose connection has ended gets no jobs', () =>
   queueStory(1, async (scene) => {
     const dead = await scene.holder(100)
