@@ -35,6 +35,14 @@ export interface Batch {
   isDamaged: boolean
 }
 
+let scratch = Region.allocate(0)
+
+/** All logs share one buffer, because allocations would be most of a story's cost. */
+function scratchOf(bytes: number): Region {
+  if (scratch.byteLength < bytes) scratch = Region.allocate(2 * bytes)
+  return scratch
+}
+
 export class MemoryLog implements ReadableLog {
   batches: Batch[] = []
   first = 0
@@ -76,20 +84,20 @@ export class MemoryLog implements ReadableLog {
 
   #push(given: Uint8Array, count: number, fields: Pick<Batch, 'dateMs' | 'jobs' | 'entry'>): Batch {
     const offset = this.end()
-    const region = Region.allocate(given.length)
+    const region = scratchOf(given.length)
     region.put(0, given)
     stampBatch(region, 0, { baseOffset: offset, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
     this.batches.push({
       ...fields,
       offset,
       next: offset + count,
-      bytes: region.view(0, given.length),
+      bytes: Buffer.from(region.view(0, given.length)),
       isDamaged: false,
     })
     return this.batches.at(-1)!
   }
 
-  /** The bytes are overwritten after `use`, as a reused buffer would be. */
+  /** The bytes are overwritten after `use`. */
   async read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result> {
     if (offset < this.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `offset ${offset} was trimmed`)
     const { batches } = this
@@ -105,7 +113,7 @@ export class MemoryLog implements ReadableLog {
       chosen.push(batches[at].bytes)
       length += batches[at].bytes.length
     }
-    const region = Region.allocate(length)
+    const region = scratchOf(length)
     let to = 0
     for (const bytes of chosen) {
       region.put(to, bytes)
@@ -124,9 +132,9 @@ export class MemoryLog implements ReadableLog {
 
 /** Of an entry's batch. */
 export function partsOf(batch: Uint8Array): { key: Uint8Array; headers: Uint8Array } {
-  const region = Region.allocate(batch.length)
+  const region = scratchOf(batch.length)
   const parts = emptyRecordParts()
   region.put(0, batch)
   readRecord(region, BATCH_HEADER_BYTES, batchRecordsEnd(region, 0), parts)
-  return { key: region.view(parts.keyAt, parts.keyLength), headers: region.view(parts.headersAt, parts.headersLength) }
+  return { key: batch.subarray(parts.keyAt, parts.keyAt + parts.keyLength), headers: batch.subarray(parts.headersAt, parts.headersAt + parts.headersLength) }
 }

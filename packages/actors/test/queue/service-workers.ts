@@ -7,8 +7,7 @@ import {
   SUSPECT_CRASHES,
   type TakeReply,
 } from '#actors/log/shared/queue.js'
-import { claimTake, claimWorkerWord, exposeTake, WorkerRelay } from '#actors/log/shared/worker-relay.js'
-import { QUEUE_WORKERS_AT, QUEUE_WORKERS_MAX } from '#actors/runtime/memory/layout.js'
+import { claimTake, exposeTake, WorkerRelay } from '#actors/log/shared/worker-relay.js'
 import { below } from '../../../core/test/support/random.js'
 import { grantsOf, never, type ServiceWorld, TARGET, textOf } from './service-world.js'
 
@@ -49,8 +48,8 @@ export class StoryWorker {
   #isReporting = false
 
   constructor(stage: Stage, id: number) {
-    const words = new Int32Array(QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX)
-    const wordAt = claimWorkerWord(words)
+    const words = new Int32Array(1)
+    const wordAt = 0
     this.id = id
     this.#stage = stage
     this.#parallel = 1 + below(stage.world.random, 4)
