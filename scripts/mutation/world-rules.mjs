@@ -24,6 +24,7 @@ import { LINK_RULES } from './rules/links.mjs'
 import { LOSS_RULES } from './rules/losses.mjs'
 import { NODE_RULES } from './rules/nodes.mjs'
 import { PAUSE_RULES } from './rules/pauses.mjs'
+import { QUEUE_SERVICE_RULES } from './rules/queue-service.mjs'
 import { REMINDER_RULES } from './rules/reminders.mjs'
 import { REPLICA_WAL_RULES } from './rules/replica-wal.mjs'
 import { RIGHTS_RULES } from './rules/rights.mjs'
@@ -671,6 +672,7 @@ export const WORLD_RULES = [
   ...ENTITY_VERSION_RULES,
   ...REMINDER_RULES,
   ...SCHEDULING_RULES,
+  ...QUEUE_SERVICE_RULES,
   ...STORE_CLIENT_RULES,
   ...STORE_DURABILITY_RULES,
   ...STORE_COLD_RULES,

@@ -136,5 +136,8 @@ export function partsOf(batch: Uint8Array): { key: Uint8Array; headers: Uint8Arr
   const parts = emptyRecordParts()
   region.put(0, batch)
   readRecord(region, BATCH_HEADER_BYTES, batchRecordsEnd(region, 0), parts)
-  return { key: batch.subarray(parts.keyAt, parts.keyAt + parts.keyLength), headers: batch.subarray(parts.headersAt, parts.headersAt + parts.headersLength) }
+  return {
+    key: batch.subarray(parts.keyAt, parts.keyAt + parts.keyLength),
+    headers: batch.subarray(parts.headersAt, parts.headersAt + parts.headersLength),
+  }
 }

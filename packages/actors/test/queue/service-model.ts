@@ -2,10 +2,9 @@
 // follows from what clients and workers have asked for, and that each answer follows from the entries.
 
 import assert from 'node:assert/strict'
-import type { Entry, Offer, Row } from '#actors/log/queue/service/queue-format.js'
+import type { Entry, Offer, Row, StoredNote } from '#actors/log/queue/service/queue-format.js'
 import {
   JOB_STATES,
-  type JobNote,
   type JobState,
   type Outcome,
   type QueueOperation,
@@ -48,7 +47,8 @@ export interface Job {
 
 export const leaseOf = (worker: number, sequence: number): string => `${worker}/${sequence}`
 export const isFinished = ({ state }: { state: JobState }): boolean => JOB_STATES.indexOf(state) > 2
-export const noteText = (note: JobNote): string | null => (Array.isArray(note) ? note[0] : note && textOf(note))
+export const noteText = (note: StoredNote): string | null =>
+  Array.isArray(note) ? note[0] : note ? textOf(note) : null
 const leaseOfOffer = (offer: Offer | null): string | undefined => (offer ? leaseOf(offer[0], offer[2]) : undefined)
 const lineOf = ({ added }: Job): string => `${added.priority ?? 0}/${added.tenant}`
 

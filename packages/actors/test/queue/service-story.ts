@@ -12,6 +12,7 @@ import {
   type SentCounts,
   type SentJob,
   type SentStatus,
+  SUSPECT_CRASHES,
   type TakeReply,
 } from '#actors/log/shared/queue.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
@@ -51,13 +52,14 @@ export class ServiceStory implements Stage {
   /** By input: the last run. */
   readonly #runs = new Map<string, Run>()
   readonly #ids: string[] = []
+  /** By the number in a job's input: how many more workers it kills. */
+  readonly #crashesLeft = new Map<number, number>()
   /** The probability of a fault in each message, and in each call of the log. */
   #messageFaults: number
   #logFaults: number
   #inputs = 0
   #losses = 0
   #opens = 0
-  #isFaulty = true
   #isDamaged = false
   #failure: unknown
 
@@ -211,7 +213,7 @@ export class ServiceStory implements Stage {
         )
     if (request.op !== 'areNew') return
     for (const [index, isNew] of (answer as (boolean | null)[]).entries()) {
-      const offset = request.offsets[index]
+      const offset: number = request.offsets[index]
       if (isNew === null) continue
       assert.equal(isNew, this.#verdicts.get(offset) ?? isNew, `the verdict on record ${offset} has changed`)
       this.#verdicts.set(offset, isNew)
@@ -232,7 +234,13 @@ export class ServiceStory implements Stage {
     const last = this.#runs.get(textOf(record[3]))
     this.#runs.set(textOf(record[3]), run)
     this.#counts.actions++
-    if (run.grant[2] === 2) this.#count('(suspect)')
+    if (run.grant[2] === SUSPECT_CRASHES) this.#count('(suspect)')
+    const number = Number.parseInt(textOf(record[3]).slice(1), 10)
+    const crashesLeft = this.#crashesLeft.get(number) ?? 0
+    if (crashesLeft > 0) {
+      this.#crashesLeft.set(number, crashesLeft - 1)
+      this.#kill(run.worker)
+    }
     const isHealthy = last !== undefined && !last.worker.isOver && !last.mayBeLost && !last.hasOutcome
     if (isHealthy && !run.mayBeLost && !this.#isDamaged)
       this.#fail(new Error(`job ${run.grant[0]} runs in two healthy workers`))
@@ -328,7 +336,7 @@ export class ServiceStory implements Stage {
     const { world } = this
     const { clock } = world
     const random = this.#random
-    const worker = oneOf(random, this.#living)
+    const worker = this.#living.find(({ runs }) => runs.size > 0) ?? oneOf(random, this.#living)
     const faults: Record<string, () => unknown> = {
       crash: () => world.crash(),
       'crash after an add': () => {
@@ -336,15 +344,11 @@ export class ServiceStory implements Stage {
         clock.after(4 * random(), () => world.crash())
       },
       'dead worker': () => this.#kill(worker),
-      'crashing job': async () => {
-        const [job] = worker.runs.keys()
-        for (let left = job === undefined ? 0 : 200; left > 0 && this.#isFaulty; left--, await clock.sleep(5))
-          for (const one of this.#living) if (one.runs.has(job)) this.#kill(one)
-      },
+      'crashing job': () => this.#crashesLeft.set(this.#inputs, 2 + below(random, 2)),
       'leaving worker': () => worker.leave(),
       'blocked worker': () => Object.assign(worker, { blockedUntilMs: clock.nowMs() + 9000 * random() }),
       'frozen worker': () => {
-        worker.frozenUntilMs = Math.max(worker.frozenUntilMs, clock.nowMs() + 9000 * random())
+        worker.frozenUntilMs = Math.max(worker.frozenUntilMs, clock.nowMs() + 12_000 * random())
         this.#suspect(worker, worker.frozenUntilMs)
       },
       'clock jump': () => {
@@ -452,7 +456,6 @@ export class ServiceStory implements Stage {
     const { world } = this
     const { clock, log } = world
     this.#say('the faults end')
-    this.#isFaulty = false
     this.#messageFaults = 0
     this.#logFaults = 0
     this.#startWorkers(2)

@@ -119,7 +119,8 @@ export class StoryWorker {
   async #work(run: Run): Promise<void> {
     const { random } = this.#stage.world
     const [job, tries, crashes, record, mark] = run.grant
-    await this.#sleep((random() < 0.03 ? 9000 : 40) * random() ** 2)
+    // After a freeze, some of the work is still to do.
+    for (const ms of [random() < 0.03 ? 9000 : 20, 20]) await this.#sleep(ms * random() ** 2)
     if (this.runs.get(job) !== run) return
     const text = `${record && textOf(record[3])} by ${this.id}/${run.sequence}`.padEnd(200 * random() ** 4)
     const [dice, delayMs] = [random(), random() < 0.5 ? 0 : below(random, 800)]

@@ -10,3 +10,8 @@ test('no survivor skips a record after a standby has had the log', { tags: 'deep
   for (const seed of [1, 2, 3])
     await tell(seed, { setup: 'mirror', faults: ['let the standby have the log while the survivors are frozen'] })
 })
+
+test("a dead process's jobs return at once, and the survivors keep theirs", { tags: 'deep' }, async () => {
+  for (const seed of [1, 2, 3])
+    await tell(seed, { setup: 'plain', faults: ['kill another', 'kill the owner', 'kill another', 'kill the owner'] })
+})
