@@ -1,11 +1,53 @@
-import { RECORD_BYTES_MAX } from '@walrus-log/core'
+import path from 'node:path'
+import { Walrus } from '@walrus-log/actors'
+import { RECORD_BYTES_MAX, TopicStore } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
+import { requireRestorable } from '#cluster/backup/restore-topic.js'
 import { Cluster } from '#cluster/index.js'
+import { thisMachine } from '#cluster/machine.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { until } from './node-processes.js'
 
 const HOST = '127.0.0.1'
+const SETTINGS = {
+  raftHost: HOST,
+  raftPort: 0,
+  clientHost: HOST,
+  clientPort: 0,
+  peers: [],
+  leaseEntriesMax: 1_000_000,
+  leaseCheckMs: 1000,
+}
+
+test("a single host's queue cannot be restored as a topic, but a cluster adopts it with its jobs and settings", async () => {
+  const dataDir = temporaryDirectory()
+  const local = await Walrus.open(dataDir)
+  const before = await local.queue('jobs')
+  await before.add('first', { id: 'done' })
+  before.work((input) => input)
+  await before.result('done')
+  await before.pause()
+  await before.add('second', { id: 'waiting' })
+  await local.close()
+
+  const { fs } = thisMachine
+  const directory = path.join(dataDir, 'default')
+  const config = new TopicStore(fs, directory).get('jobs')
+  expect(() => requireRestorable(fs, directory, config, false)).toThrow(/"jobs" is a queue, .* 'walrus cluster adopt/)
+  adopt(thisMachine, { dataDir, namespace: 'default', node: 1 })
+  const node = await ClusterNode.join({ ...SETTINGS, nodeId: 1, dataDir, join: [] })
+  onTestFinished(() => node.close())
+  const walrus = await Cluster.connect([`${HOST}:${node.addresses.client.port}`])
+  onTestFinished(() => walrus.close())
+  const jobs = await walrus.queue('jobs')
+  expect(node.parts.catalog.features).toContain('queues')
+  expect(await jobs.counts()).toMatchObject({ waiting: 1, done: 1, isPaused: true })
+  await jobs.resume()
+  jobs.work((input) => input)
+  expect([await jobs.result('done'), await jobs.result('waiting')]).toEqual(['first', 'second'])
+})
 
 test('the largest input is copied forward on a data thread, and runs under the next leader', {
   tags: 'deep',
@@ -14,10 +56,8 @@ test('the largest input is copied forward on a data thread, and runs under the n
   const nodes: ClusterNode[] = []
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))))
   for (const nodeId of [1, 2, 3]) {
-    const ports = { raftHost: HOST, raftPort: 0, clientHost: HOST, clientPort: 0 }
     const join = nodes.slice(0, 1).map(({ addresses }) => addresses.raft)
-    const leases = { leaseEntriesMax: 1_000_000, leaseCheckMs: 1000 }
-    nodes.push(await ClusterNode.join({ nodeId, dataDir, threads: 2, join, peers: [], ...ports, ...leases }))
+    nodes.push(await ClusterNode.join({ ...SETTINGS, nodeId, dataDir, threads: 2, join }))
   }
   const walrus = await Cluster.connect([`${HOST}:${nodes[0].addresses.client.port}`], { timeoutMs: 120_000 })
   onTestFinished(() => walrus.close())
