@@ -1,5 +1,5 @@
 import { expectTypeOf, test } from 'vitest'
-import { type AddedJob, type JobInfo, type JobQueue, withTestKit } from '#actors/index.js'
+import { type AddedJob, type JobInfo, withTestKit } from '#actors/index.js'
 
 // `npm run types` checks these.
 
@@ -19,7 +19,7 @@ test("a queue's types flow from the input to the result", () =>
     expectTypeOf(await reports.result(added.id)).toEqualTypeOf<number>()
     expectTypeOf(await reports.get(added.id)).toEqualTypeOf<JobInfo<Report, number> | undefined>()
     expectTypeOf((await reports.list('done'))[0].result).toEqualTypeOf<number | undefined>()
-    expectTypeOf(await walrus.queue('untyped')).toEqualTypeOf<JobQueue<unknown, unknown>>()
+    expectTypeOf((await walrus.queue('untyped')).result).returns.resolves.toBeAny()
 
     void (() => {
       // @ts-expect-error: the input has the wrong type
