@@ -140,6 +140,11 @@ const calls: Record<string, (unset: object) => unknown> = {
     const topic = await topicOf()
     await logOf().transaction((tx) => tx.append(topic, 'a', unset))
   },
+  QueueOptions: (unset) => logOf().queue(newName(), unset),
+  JobOptions: async (unset) => (await logOf().queue(newName())).addAll([{ input: 1, ...unset }]),
+  AddOptions: async (unset) => (await logOf().queue(newName())).add(1, unset),
+  WorkOptions: async (unset) => (await logOf().queue(newName())).work(() => {}, unset).close(),
+  ListJobsOptions: async (unset) => (await logOf().queue(newName())).list('waiting', unset),
   StopOptions: async (unset) => (await topicOf()).consumer('group').close(unset),
   RedriveOptions: async (unset) => (await topicOf()).redrive(unset),
   'Topic.redrive(options)': async (unset) => (await topicOf()).redrive(unset),

@@ -1,6 +1,6 @@
 // What the rest of the log's API does with a queue's topic.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { defineActor, type JobQueue } from '#actors/index.js'
 import { openLog, readAll, temporaryDirectory, untilPasses } from '../log/fixture.js'
 
@@ -47,6 +47,39 @@ test('a scheduled record, and an extra run of a recurring one, become jobs', asy
   await queue.add('yearly', { id: 'yearly', cron: '0 0 1 1 *', timeZone: 'UTC', tenant: 'acme' })
   expect(await queue.topic.runScheduled('yearly')).toBe(true)
   await untilPasses(async () => expect(await queue.list('waiting')).toMatchObject([{ id: 'once' }, { tenant: 'acme' }]))
+})
+
+test('a recurring record with a key is refused, because its occurrences would share an id', async () => {
+  const queue = await (await openLog()).queue<string>('jobs')
+  const refusal = { code: 'INVALID_ARGUMENT', field: 'key' }
+  await expect(queue.topic.schedule('x', { id: 'daily', everyMs: 86_400_000, key: 'k' })).rejects.toMatchObject(refusal)
+})
+
+test("a redrive that overtakes the report of its job's failure replaces the job", async () => {
+  const walrus = await openLog()
+  const queue = await walrus.queue<string, string>('jobs')
+  const { control } = queue.topic.parts.client
+  const send = control.queue.bind(control)
+  let letReportsPass = (): void => {}
+  const held = new Promise<void>((resolve) => {
+    letReportsPass = resolve
+  })
+  vi.spyOn(control, 'queue').mockImplementation((request) =>
+    request.op === 'report' ? held.then(() => send(request)) : send(request),
+  )
+  let runs = 0
+  const failOnce = (): string => {
+    if (++runs === 1) throw new Error('not yet')
+    return 'at last'
+  }
+  queue.work(failOnce, { deadLetters: 'failed' })
+  await queue.add('x', { id: 'a' })
+  const letters = await walrus.topic('failed', { codec: 'json' })
+  await untilPasses(async () => expect((await letters.redrive()).redriven).toBe(1))
+  await untilPasses(async () => expect(runs).toBe(2))
+  letReportsPass()
+  expect(await queue.result('a')).toBe('at last')
+  expect(await queue.counts()).toMatchObject({ done: 1, failed: 0, running: 0 })
 })
 
 test('a redrive with an edit runs the failed job again, with the new input', async () => {

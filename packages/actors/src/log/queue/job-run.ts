@@ -8,9 +8,11 @@ import { type DeadLetters, errorText, type FailedRecord, stackOf } from '../grou
 import { RetryFault, summaryOf } from '../groups/each/each-options.js'
 import {
   type Grant,
+  type JobHeader,
   type JobNote,
   type OutcomeKind,
   PROGRESS_BYTES_MAX,
+  QUEUE_HEADER,
   RESULT_BYTES_MAX,
   SUSPECT_CRASHES,
 } from '../shared/queue.js'
@@ -180,10 +182,11 @@ export class JobRun {
     if (this.isAborted) return this.end('release')
     if (host.options.deadLetters === undefined || record === null) return this.end('failed', 0, noteOf(error))
     const [id, timestamp, , bytes] = record
+    const header: JobHeader = { ...(this.#headers[QUEUE_HEADER] as JobHeader), failed: [offset, this.sequence] }
     const failed: FailedRecord = {
       key: Buffer.from(id),
       bytes,
-      headers: this.#headers,
+      headers: { ...this.#headers, [QUEUE_HEADER]: header },
       partition: 0,
       offset,
       timestamp,

@@ -32,6 +32,10 @@ export function checkRequest(
   for (const item of items) {
     if ((item.partition ?? 0) >= partitions) throw noSuchPartitionError(name, partitions)
     if (item.repeat === undefined) continue
+    if (owner === 'queue' && item.key !== null) {
+      const message = `topic ${name} is a queue, in which a key is a job's id, and each occurrence needs its own; omit the key`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'key' })
+    }
     if (item.repeat.cron !== null)
       checkCalendar(item.repeat.cron, item.repeat.timeZone, Math.max(item.dueMs - 1, nowMs))
     checkHeaders(item)

@@ -254,7 +254,11 @@ export interface Destination {
   scheduledCount(topic: string, createdMs: number): Promise<number | null>
   /** Lists the pending scheduled records of a topic. */
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
-  /** Passes a request to its queue's service, and repeats it after a failover. See `isQueuePoll` and `isQueueChange`. */
+  /**
+   * Passes a request to its queue's service, and repeats it after a failover. See `isQueuePoll` and `isQueueChange`.
+   *
+   * @internal
+   */
   queue(request: QueueRequest): Promise<unknown>
   /** Commits a transaction. */
   transact(request: TransactionRequest, beforeSend?: BeforeSend): Promise<TransactionReply>

@@ -18,6 +18,8 @@ export interface JobHeader {
   priority?: number | undefined
   dueAt?: number | undefined
   retryMs?: readonly number[] | undefined
+  /** In a dead letter: the job's number, and the sequence of the take in which it has failed. */
+  failed?: [job: number, sequence: number] | undefined
 }
 
 /** The state of a job. */

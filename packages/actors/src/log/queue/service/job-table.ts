@@ -66,6 +66,8 @@ export interface NewJob {
   dueMs: number | undefined
   bytes: number
   isRedriven: boolean
+  /** See `JobHeader`. */
+  failed?: [job: number, sequence: number] | undefined
 }
 
 /** Who runs a job. `sequence` is that of the take that was granted it. */

@@ -104,12 +104,13 @@ export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
 
 /** Returns only the valid fields. */
 export function jobHeaderOf(headers: Record<string, unknown>): JobHeader {
-  const { tenant, priority, dueAt, retryMs } = (headers[QUEUE_HEADER] ?? NO_HEADERS) as JobHeader
+  const { tenant, priority, dueAt, retryMs, failed } = (headers[QUEUE_HEADER] ?? NO_HEADERS) as JobHeader
   return {
     tenant: isScheduleId(tenant) ? tenant : undefined,
     priority: Number.isInteger(priority) && Math.abs(priority!) <= PRIORITY_MAX ? priority : undefined,
     dueAt: Number.isSafeInteger(dueAt) ? dueAt : undefined,
     retryMs: Array.isArray(retryMs) ? retryMs : undefined,
+    failed: Array.isArray(failed) ? failed : undefined,
   }
 }
 
@@ -126,8 +127,8 @@ export function idOf(offset: number, key: Buffer | null, headers: Record<string,
 
 export function newJobOf(number: number, record: JobRecord, headers: Record<string, unknown>): NewJob {
   const [id, timestampMs, packed, value] = record
-  const { tenant, priority = 0, dueAt } = jobHeaderOf(headers)
+  const { tenant, priority = 0, dueAt, failed } = jobHeaderOf(headers)
   const bytes = RECORD_OVERHEAD_BYTES + Buffer.byteLength(id) + (packed?.length ?? 0) + (value?.length ?? 0)
   const isRedriven = REDRIVEN_HEADER in headers
-  return { number, idHash: hashOfId(id), tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven }
+  return { number, idHash: hashOfId(id), tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven, failed }
 }

@@ -154,6 +154,7 @@ export class QueueService {
     const inbox = this.#takeInbox()
     const verdicts = this.#verdicts.splice(0)
     await store.catchUp(workers.size > 0)
+    workers.dropEndedEarly()
     if (!store.hasChanges) for (const call of verdicts.splice(0)) this.#answerVerdict(call)
     const nowMs = this.#port.clock.dateMs()
     state.advance(nowMs)

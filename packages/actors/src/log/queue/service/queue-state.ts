@@ -63,6 +63,8 @@ export class QueueState {
   readonly table: JobTable
   readonly counts = [0, 0, 0, 0, 0, 0]
   changes = new Changes()
+  /** The leases that `admit` has ended. `QueueWorkers` takes them. */
+  readonly endedEarly: [worker: number, job: number][] = []
   /** The settings that have been given. */
   given: Partial<QueueSettings> = {}
   settings = SETTINGS_DEFAULT
@@ -143,6 +145,7 @@ export class QueueState {
     const { table } = this
     const known = this.find(job.idHash)
     if (known >= 0) {
+      if (job.isRedriven) this.#maybeFailEarly(known, job, nowMs)
       const state = table.stateOf(known)
       // The service may not have run when the job was due to expire.
       const isOver = state >= DONE && this.#expiryMs(known) <= Math.min(job.timestampMs, nowMs)
@@ -156,6 +159,15 @@ export class QueueState {
     this.#ids.add(slot)
     this.#enter(slot, false)
     return slot
+  }
+
+  /** A dead letter is written before its job's failure is reported, so its redrive can overtake the report. */
+  #maybeFailEarly(slot: number, { failed }: NewJob, nowMs: number): void {
+    const job = this.table.double(slot, NUMBER)
+    const lease = this.table.leases.get(job)
+    if (lease === undefined || failed?.[0] !== job || failed[1] !== lease[2]) return
+    this.endedEarly.push([lease[0], job])
+    this.#move(slot, FAILED, 0, nowMs)
   }
 
   #enter(slot: number, isFirst: boolean): void {

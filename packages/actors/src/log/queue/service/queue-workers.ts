@@ -112,6 +112,13 @@ export class QueueWorkers {
     return worker
   }
 
+  /** Call after jobs have been admitted. */
+  dropEndedEarly(): void {
+    const { endedEarly } = this.#store.state
+    for (const [worker, job] of endedEarly) this.#workers.get(worker)?.jobs.delete(job)
+    endedEarly.length = 0
+  }
+
   /** Compares what the worker runs with what the log says. That is all that a takeover needs. */
   take(call: Call<'take'>, nowMs: number): void {
     const { worker: id, sequence, parallel, running, ending, takesSuspect } = call.request
