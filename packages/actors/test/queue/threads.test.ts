@@ -26,6 +26,8 @@ describe.each([
   ['a plain log', false],
   ['a shared log', true],
 ])('on %s', (_kind, shared) => {
+  const slow = { tags: shared ? ['deep'] : [] }
+
   async function open(directory = temporaryDirectory()) {
     const walrus = await openLog(directory, { shared })
     return { directory, walrus, queue: await walrus.queue('jobs') }
@@ -45,7 +47,7 @@ describe.each([
     expect((await queue.list('done')).map(({ attempts }) => attempts)).toEqual([1, 1])
   })
 
-  test('a job that ends three threads fails', { tags: shared ? 'deep' : [] }, async () => {
+  test('a job that ends three threads fails', slow, async () => {
     const { walrus, queue } = await open()
     const threads = await Promise.all([1, 2, 3].map(() => startThread(walrus)))
     const { id } = await queue.add('exits')
@@ -55,7 +57,7 @@ describe.each([
   })
 
   // This waits for two checks, which take real time.
-  test('a blocked thread keeps the job that it has started, and loses those that it has not', async () => {
+  test('a blocked thread keeps the job that it has started, and loses those that it has not', slow, async () => {
     const { walrus, queue } = await open()
     const thread = await startThread(walrus, { parallel: 3 })
     await queue.add('hangs', { id: 'started' })

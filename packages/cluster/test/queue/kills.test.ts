@@ -79,8 +79,11 @@ describe.each([
   ['a cluster', onCluster],
   ['the test kit', inKit],
 ])('the only process of %s', (kind, play) => {
-  test('is crashed three times by a job, which then fails while its neighbours finish', () =>
-    play((stage) => poison(stage, false)))
+  const options = { tags: kind === 'a cluster' ? ['deep'] : [] }
+
+  test('is crashed three times by a job, which then fails while its neighbours finish', options, () =>
+    play((stage) => poison(stage, false)),
+  )
 
   test('repeats only its running jobs after a kill, all at once and beside new ones', () =>
     play(async (stage) => {

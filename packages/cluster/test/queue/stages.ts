@@ -116,7 +116,7 @@ export const onSharedLog: Play<SharedStage> = (check) =>
 
 export const onCluster: Play<SharedStage> = (check) =>
   withProcesses(async () => {
-    const { world, holderOf } = await quietCluster(3, { leaseEntriesMax: 1_000_000 })
+    const { world, holderOf } = await quietCluster(3)
     const seeds = world.nodes.map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
     await check({
       async start() {
