@@ -51,6 +51,8 @@ export interface ReplicaProtocol extends ReplicaInlet {
    * replica can repair is returned as an error, because throwing would stop the replica.
    */
   read(from: number, bytesMax?: number): Batches | WalrusError | undefined
+  /** For a queue's service, after `read` has returned an error. The damaged batches are left out. */
+  readPastDamage(from: number, bytesMax: number): Batches | undefined
   /** Asks the metadata to trim all replicas below `before`. Works only on the leader, and the request may be lost. */
   forget(before: number): void
   /** The reply to `ReplicaUser.fetchProducers`. */

@@ -351,6 +351,9 @@ function runReplica(
       }
     },
     read: readOwn,
+    readPastDamage: guard((from: number, bytesMax: number) =>
+      from >= partition.first ? log.readPastDamage(from, partition.committed, bytesMax) : undefined,
+    ),
     forget,
     takeStoredProducers(offset, producers) {
       partition.takeStoredProducers(offset, producers)

@@ -124,10 +124,16 @@ export class ReplicatedQueueLog implements QueueLog {
   }
 
   async read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result> {
-    // A corrupt replica resigns, and the next leader has the records.
-    const { bytes, next } = await this.#ask(
-      async () => (await this.#options.reads.methods.read(this.#lease.partition, offset, bytesMax)) ?? undefined,
-    )
+    const { bytes, next } = await this.#ask(async (calls) => {
+      try {
+        return (await this.#options.reads.methods.read(this.#lease.partition, offset, bytesMax)) ?? undefined
+      } catch (error) {
+        // Only a lone replica reports damage. Any other resigns, and the next leader has the records.
+        const intact = systemErrorCode(error) === 'SEGMENT_CORRUPT' && (await calls.readPastDamage(offset, bytesMax))
+        if (intact) return intact
+        throw error
+      }
+    })
     const { buffer, byteOffset, length } = bytes.byteOffset % 8 === 0 ? bytes : new Uint8Array(bytes)
     try {
       return use({ region: new Region(buffer, byteOffset, length), from: 0, to: length, next })

@@ -431,6 +431,18 @@ export class ReplicaLog {
     return batches
   }
 
+  /** Like `read`, but skips damage. */
+  readPastDamage(offset: number, end: number, bytesMax: number): Batches | undefined {
+    const reader = new ReplicaReader(this.#options.fs, this.#options.directory, true)
+    try {
+      const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
+      const batches = reader.read(offset, end, bytesMax, written)
+      return batches && { ...batches, bytes: Buffer.from(batches.bytes) }
+    } finally {
+      reader.close()
+    }
+  }
+
   /** Leaves the write-ahead log and closes the files. Unsynced records may be lost in a power failure. Also allowed after `fail`. */
   close(): void {
     this.#reader.close()

@@ -47,13 +47,16 @@ let sharedWindow: Region | undefined
 export class ReplicaReader {
   readonly #reader: SegmentReader
   readonly #directory: string
+  readonly #skip: boolean
   /** Where readers stopped, by offset. */
   readonly #positions = new Map<number, ReadPosition>()
   #ends: ReadPosition[] = []
 
-  constructor(fs: FileSystem, directory: string) {
+  /** With `skip`, a read that begins in damage returns the batches after it, if any. */
+  constructor(fs: FileSystem, directory: string, skip = false) {
     this.#directory = directory
-    this.#reader = new SegmentReader(fs, directory)
+    this.#skip = skip
+    this.#reader = new SegmentReader(fs, directory, { skip })
   }
 
   /** See `ReplicaLog.readView`. */
@@ -69,7 +72,12 @@ export class ReplicaReader {
         window = Region.allocateHashed(fill.bytesNeeded)
         continue
       }
-      if (fill.gap?.reason === 'data-loss') throw gapError(this.#directory, fill.gap)
+      if (fill.gap?.reason === 'data-loss') {
+        if (!this.#skip) throw gapError(this.#directory, fill.gap)
+        from = fill.next
+        if (from.offset < end) continue
+        return { first: end, next: end, bytes: new Uint8Array(0) }
+      }
       if (fill.bytes === 0) return undefined
       from = fill.next
       if (from.offset <= offset) continue
