@@ -1,7 +1,7 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
 import { STORE_FENCED } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import type { BeforeSend } from '@walrus-log/actors/internal/log/shared/destination.js'
-import { isQueueChange, isQueuePoll } from '@walrus-log/actors/internal/log/shared/queue.js'
+import { isQueueChange, isQueuePoll, type QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   afterDoubt,
@@ -57,6 +57,8 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
   )
   const mirror = new HostMirror(client, machine, wasMirrored)
   const updates = new OwnerUpdates(client, mirror)
+  /** The takes and heartbeats of the workers that have not left. The next owner would give the others jobs. */
+  const polls = new Set<QueueRequest<'take' | 'beat'>>()
 
   function heartbeat(wanted: () => DistantMember | undefined): Promise<Attendance | null> {
     const options = wanted()?.shares === null ? { what: `joining group ${wanted()?.group}` } : NO_TIMEOUT
@@ -64,6 +66,14 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
       const member = wanted()
       return member === undefined ? null : calls.ask(undefined, 'attend', member)
     })
+  }
+
+  function poll(request: QueueRequest<'take' | 'beat'>): Promise<unknown> {
+    // The next owner can then tell whether the process's workers are alive.
+    machine.register()
+    polls.add(request)
+    const send = async ({ calls }: OwnerLink) => (polls.has(request) ? calls.ask(undefined, 'queue', request) : null)
+    return client.repeat(NO_TIMEOUT, send).finally(() => polls.delete(request))
   }
 
   /** Makes `send` an attempt that first waits for `beforeSend`. */
@@ -199,8 +209,8 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     scheduledCount: (topic, createdMs) => client.ask(about(topic), 'scheduledCount', { topic, createdMs }),
     scheduledRecords: (query) => client.ask(about(query.topic), 'scheduledRecords', query),
     async queue(request) {
-      // The next owner can then tell whether the process's workers are alive.
-      if (request.op === 'take' || request.op === 'beat') machine.register()
+      if (request.op === 'take' || request.op === 'beat') return poll(request)
+      if (request.op === 'leave') for (const open of polls) if (open.worker === request.worker) polls.delete(open)
       const what = `a call of queue ${request.topic}`
       return client.ask(
         isQueuePoll(request) ? NO_TIMEOUT : isQueueChange(request) ? repeatable(what) : { what },

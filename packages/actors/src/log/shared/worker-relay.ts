@@ -60,8 +60,10 @@ export class WorkerRelay {
     if (request.op === 'attend') return new Promise<void>((onLeft) => this.#attend(request, onLeft))
     if (request.op === 'ended') return this.#leaveAll(request.client)
     if (request.op === 'leave') this.#forget(request.worker)
-    const worker = request.op === 'take' ? this.#workers.get(request.worker) : undefined
-    if (worker === undefined) return this.#send(request)
+    if (request.op !== 'take') return this.#send(request)
+    const worker = this.#workers.get(request.worker)
+    // A direct connection repeats its takes here. A later service would not know that the worker has left, and would give it jobs.
+    if (worker === undefined) return Promise.resolve(null)
     // A worker that leaves during an outage does not wait for its take.
     return new Promise((resolve, reject) => {
       worker.endTake = resolve
