@@ -2,7 +2,7 @@ import { systemErrorCode, unlessAborted } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
-import { isOutage } from '../client/outages.js'
+import { isOutage, pauseForStore } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import type { OpenConsumer } from '../groups/group-client.js'
 import { randomId } from '../shared/machine.js'
@@ -80,8 +80,9 @@ export class QueueClient {
       for (;;) {
         this.client.requireAccepting()
         const asked = this.ask({ op: 'result', id, caller: this.#caller }).catch((error) => {
-          if (isOutage(this.client, error) || SERVICE_RESTARTS.includes(systemErrorCode(error))) return 'again' as const
-          throw error
+          if (!isOutage(this.client, error) && !SERVICE_RESTARTS.includes(systemErrorCode(error))) throw error
+          // The request may have failed at once, and each one starts a replay.
+          return pauseForStore().then(() => 'again' as const)
         })
         const sent = await unlessAborted(signal, asked)
         if (sent === null || (sent !== 'again' && FINISHED.includes(sent.state))) return sent

@@ -183,7 +183,7 @@ export class QueueWorker {
     await ended
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
-    if (this.#suspect === undefined) this.#turn.release()
+    if (this.#suspect === undefined || !this.#calls.has(this.#suspect)) this.#turn.release()
     // After a failure, the jobs return once the service misses the heartbeats.
     if (!client.isClosed) await this.#service.ask({ op: 'leave', worker, isCrash: false }).catch(() => {})
     await this.#letters?.then((letters) => letters.close()).catch(() => {})
@@ -218,6 +218,9 @@ export class QueueWorker {
         })
         failures = 0
       } catch (error) {
+        // Pass the turn on. If there are still suspects, the next reply comes at once and says so.
+        if (this.#suspect === undefined) this.#turn.release()
+        this.#hasSuspects = false
         await this.#pauseAfter(error, failures++)
         continue
       }
@@ -245,7 +248,8 @@ export class QueueWorker {
     const { client } = this.#service
     const code = systemErrorCode(error)
     if (client.isClosed) return this.#end()
-    if (FATAL.test(code)) throw error
+    // In a shared log, the next owner has another writer.
+    if (FATAL.test(code) || (code === 'WRITER_FAILED' && !client.isForwarded)) throw error
     const words = `a worker of queue ${this.#host.topic} keeps trying, because its calls fail: ${(error as Error).message}`
     if (failures > 2 && words !== this.#warned && !isOutage(client, error) && !client.isShuttingDown) {
       this.#warned = words
@@ -328,7 +332,8 @@ export class QueueWorker {
         break
       } catch (error) {
         const isHopeless = failures >= CLOSING_FAILURES_MAX || isOutage(this.#service.client, error)
-        if (this.#phase === 'draining' && this.#calls.size === 0 && isHopeless) throw error
+        const isDrained = this.#phase === 'draining' && [...this.#runs.values()].every((run) => run.hasOutcome)
+        if (isDrained && isHopeless) throw error
         await this.#pauseAfter(error, failures)
       }
     }
