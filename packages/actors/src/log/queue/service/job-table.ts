@@ -260,26 +260,29 @@ export class JobTable {
     this.#free.append(this, slot)
   }
 
-  /** The jobs in the page that begins at the slot `from`, without their leases. */
-  dump(from: number): TablePart {
-    const end = Math.min(from + PAGE_ROWS, this.slotsEnd)
-    const page = this.#ints[from >>> PAGE_SHIFT]
+  /** The jobs in so many pages from the slot `from` on, without their leases. */
+  dump(from: number, pages = 1): TablePart {
+    const end = Math.min(from + pages * PAGE_ROWS, this.slotsEnd)
     const rows = new Int32Array(Math.max(end - from, 0) * STORED_INTS)
     const tenants = new Map<number, string>()
     let length = 0
-    for (let at = 0; at < (end - from) * ROW_INTS; at += ROW_INTS) {
+    for (let slot = from; slot < end; slot++) {
+      const page = this.#ints[slot >>> PAGE_SHIFT]
+      const at = (slot & (PAGE_ROWS - 1)) * ROW_INTS
       if ((page[at + FLAGS] & 0xff) === FREE) continue
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       const index = page[at + TENANT]
-      if (index !== 0) tenants.set(index, this.#tenants.get(index)!.name)
+      if (index !== 0 && !tenants.has(index)) tenants.set(index, this.#tenants.get(index)!.name)
     }
     return [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
   load([bytes, tenants]: TablePart): void {
-    const { buffer } = new Uint8Array(bytes)
-    const [rows, doubles, names] = [new Int32Array(buffer), new Float64Array(buffer), new Map(tenants)]
+    const { buffer, byteOffset } = bytes.byteOffset % 8 === 0 ? bytes : new Uint8Array(bytes)
+    const rows = new Int32Array(buffer, byteOffset, bytes.length / 4)
+    const doubles = new Float64Array(buffer, byteOffset, bytes.length / 8)
+    const names = new Map(tenants)
     for (let at = 0; at < rows.length; at += STORED_INTS) {
       if (this.slotOf(doubles[at / 2 + NUMBER]) >= 0) continue
       const slot = this.#takeSlot()

@@ -23,6 +23,8 @@ import { type Call, QueueWorkers, type Take } from './queue-workers.js'
 const RESULT_TICKS = 5
 /** The limit on the unanswered requests that are not a worker's. */
 const CALLS_MAX = 100_000
+/** The limit on the entries that a checkpoint adds between two turns. */
+const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
 const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
@@ -129,6 +131,8 @@ export class QueueService {
       while (this.#refusal === undefined) {
         this.#isTurnDue = false
         await this.#turn()
+        for (let parts = 0; parts < EXTRA_PARTS_MAX && this.#store.isCheckpointBehind; parts++)
+          await this.#commit([], undefined, clock.dateMs())
         if (this.#isTurnDue || this.#store.hasWork) continue
         // A full index waits for room instead.
         const cancel = this.#store.isFull ? undefined : log.watch(this.#store.seen, this.#requestTurn)

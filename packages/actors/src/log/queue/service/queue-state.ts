@@ -92,15 +92,14 @@ export class QueueState {
   /** Waiting jobs are queued in the order in which they were added. */
   #index(): void {
     const { table } = this
-    const numbers = new Float64Array(table.size)
-    for (let slot = 0, count = 0; slot < table.slotsEnd; slot++)
-      if (table.stateOf(slot) !== FREE) numbers[count++] = table.double(slot, NUMBER)
-    numbers.sort()
+    const slots: number[] = []
+    for (let slot = 0; slot < table.slotsEnd; slot++) if (table.stateOf(slot) !== FREE) slots.push(slot)
+    // The slots are in long ascending runs, which an array's sort merges quickly.
+    slots.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))
     this.#ids.reserve(table.size)
     const idHash: IdHash = [0, 0, 0]
     // Two jobs have one id only if a damaged entry was skipped. The later one takes it, unless the earlier has yet to finish.
-    for (const number of numbers) {
-      const slot = table.slotOf(number)
+    for (const slot of slots) {
       for (let word = 0; word < idHash.length; word++) idHash[word] = table.int(slot, ID_HASH + word)
       const known = this.find(idHash)
       const loser = known >= 0 && table.stateOf(known) < DONE ? slot : known
@@ -109,10 +108,10 @@ export class QueueState {
       if (loser >= 0) this.#drop(loser)
     }
     const finished: number[] = []
-    for (const number of numbers) {
-      const slot = table.slotOf(number)
-      if (slot >= 0 && table.stateOf(slot) >= DONE) finished.push(slot)
-      else if (slot >= 0) this.#enter(slot, false)
+    for (const slot of slots) {
+      const state = table.stateOf(slot)
+      if (state < DONE) this.#enter(slot, false)
+      else if (state !== FREE) finished.push(slot)
     }
     finished.sort((one, other) => table.double(one, TIME_MS) - table.double(other, TIME_MS))
     for (const slot of finished) this.#enter(slot, false)

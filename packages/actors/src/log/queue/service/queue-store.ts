@@ -27,8 +27,12 @@ const SLACK_BYTES = 16 * 1024 * 1024
 const SLACK_BYTES_MIN = 8192
 /** An estimate of a job's share of the rows and checkpoints. */
 const ROWS_BYTES = 3 * STORED_ROW_BYTES
-/** A checkpoint is written once a replay would apply this many records and rows after the last one, or half as many as there are jobs. */
+/** A checkpoint is written once a replay would apply this many records and rows after the last one, or a quarter as many as there are jobs. */
 const TAIL_ITEMS = 250_000
+/** A checkpoint must write this many rows for each item that arrives meanwhile, so that a busy queue does not outrun it. */
+const ROWS_PER_ITEM = 16
+/** An entry with more pages would not fit into a reader's window. */
+const PART_PAGES_MAX = 3
 /** A replay applies an item in about the time in which it reads this much. */
 const ITEM_BYTES = 1024
 /** An entry is written after this many items, even if nothing has changed, so that a replay soon finds the last one. */
@@ -206,7 +210,12 @@ export class QueueStore {
   }
 
   get #isCheckpointDue(): boolean {
-    return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 2)
+    return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 4)
+  }
+
+  /** Whether further parts should be written before the next turn. */
+  get isCheckpointBehind(): boolean {
+    return this.#checkpoint !== undefined && this.#checkpoint.slot < ROWS_PER_ITEM * this.#tailItems
   }
 
   get #isTrimDue(): boolean {
@@ -277,8 +286,9 @@ export class QueueStore {
     const { table } = this.state
     if (this.#checkpoint === undefined) this.#tailItems = 0
     const checkpoint = this.#checkpoint ?? { from: this.seen, slot: 0 }
-    const part = table.dump(checkpoint.slot)
-    checkpoint.slot += PAGE_ROWS
+    const pages = this.#copies.size === 0 && this.isCheckpointBehind ? PART_PAGES_MAX : 1
+    const part = table.dump(checkpoint.slot, pages)
+    checkpoint.slot += pages * PAGE_ROWS
     this.#checkpoint = checkpoint.slot < table.slotsEnd ? checkpoint : undefined
     if (this.#checkpoint !== undefined) return part
     this.#replayFrom = checkpoint.from
