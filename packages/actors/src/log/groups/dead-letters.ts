@@ -178,9 +178,10 @@ const STACK_LENGTH_MAX = 4000
 export function stackOf(error: unknown): Pick<DeadLetter, 'stack'> {
   try {
     const { stack } = error as Error
-    const framesAt = Math.max(stack!.indexOf('\n    at '), 0)
-    const message = stack!.slice(0, Math.min(framesAt, MESSAGE_LENGTH_MIN))
-    return { stack: (message + stack!.slice(framesAt, framesAt + STACK_LENGTH_MAX - message.length)).toWellFormed() }
+    if (typeof stack !== 'string') return {}
+    const framesAt = Math.max(stack.indexOf('\n    at '), 0)
+    const message = stack.slice(0, Math.min(framesAt, MESSAGE_LENGTH_MIN))
+    return { stack: (message + stack.slice(framesAt, framesAt + STACK_LENGTH_MAX - message.length)).toWellFormed() }
   } catch {
     return {}
   }
