@@ -215,7 +215,7 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /**
    * Cancels a job. If it runs, its signal aborts, and it stays `running` until its handler has ended. Resolves to false if the job is done, has
-   * failed or is unknown.
+   * failed or is unknown. To end a recurring job, use `topic.cancelScheduled`.
    */
   async cancel(id: string, options?: CallOptions): Promise<boolean> {
     return this.#change({ op: 'cancel', id: checkId(id) }, options)
@@ -350,7 +350,7 @@ function resultError(id: string, sent: SentJob | null): WalrusError {
   if (sent === null)
     return new WalrusError(
       'UNKNOWN_JOB',
-      `${job} was never added, or was cleared or has expired; check its id and keepMs`,
+      `${job} was never added, or was cleared or has expired; check keepMs and its id, which for a recurring job is ID@TIME`,
     )
   if (sent.state === 'cancelled') return new WalrusError('JOB_CANCELLED', `${job} was cancelled; retry revives it`)
   if (sent.state === 'done')

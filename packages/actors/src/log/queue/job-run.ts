@@ -92,7 +92,8 @@ export class JobRun {
       result = await called
     } catch (error) {
       timer?.cancel()
-      return this.#fail(error)
+      // `throw postpone(ms)` throws undefined.
+      if (error !== undefined || this.#postponedMs === undefined) return this.#fail(error)
     }
     timer?.cancel()
     if (this.#postponedMs !== undefined) return this.end('postpone', this.#postponedMs)
@@ -212,7 +213,13 @@ export class JobRun {
 const noteOf = (error: unknown): JobNote => [errorText(error), stackOf(error).stack ?? null]
 
 function encodeResult(codec: ValueCodec, result: unknown): Uint8Array {
-  const bytes = codec.encode(result)
+  let bytes: Uint8Array
+  try {
+    bytes = codec.encode(result)
+  } catch (cause) {
+    const message = `the handler has finished, but its result does not fit the codec '${codec.name}'; return plain data, or nothing`
+    throw new WalrusError('INVALID_ARGUMENT', message, { cause })
+  }
   if (bytes.length <= RESULT_BYTES_MAX) return new Uint8Array(bytes)
   const message = `the job's result has ${bytes.length} bytes, and the limit is ${RESULT_BYTES_MAX}; store it elsewhere, and return where`
   throw new WalrusError('RECORD_TOO_LARGE', message)

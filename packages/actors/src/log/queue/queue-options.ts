@@ -216,7 +216,12 @@ const addOptions = z.later(() =>
   }),
 )
 
-const listedJob = z.later(() => z.optionsOf<JobOptions & { input: unknown }>()({ ...jobFields(), input: z.unknown() }))
+const listedJob = z.later(() =>
+  z.optionsOf<JobOptions & { input: unknown }>()({
+    ...jobFields(),
+    input: z.known<unknown>((input) => input !== undefined, 'given for each job, as in [{ input }]'),
+  }),
+)
 
 const workOptions = z.later(() =>
   z.optionsOf<WorkOptions>()({

@@ -72,7 +72,8 @@ function outputOf(topic: unknown, client: LogClient): OutputTopic {
   let output = outputs.get(topic as object)
   if (output === undefined) {
     const { parts } = (topic ?? {}) as { parts?: { client: LogClient; place: TopicPlace } }
-    if (parts?.place === undefined) throw invalidOption('topic', 'a Topic, as returned by await walrus.topic()', topic)
+    if (parts?.place === undefined)
+      throw invalidOption('topic', 'a Topic, such as await walrus.topic() or queue.topic', topic)
     output = new OutputTopic(parts.client, parts.place)
     outputs.set(topic as object, output)
   }
