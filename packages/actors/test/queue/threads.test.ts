@@ -22,6 +22,15 @@ async function startThread(walrus: Walrus, options: WorkOptions = {}) {
 const slotsOf = async (queue: JobQueue): Promise<number[]> =>
   (await queue.status()).workers.map(({ parallel }) => parallel)
 
+test('a caller that polls without a pause leaves the event loop to the handlers', async () => {
+  const queue = await (await openLog()).queue('jobs')
+  queue.work(() => sleep(1))
+  await queue.add(1, { id: 'a' })
+  let polls = 0
+  while ((await queue.get('a'))?.state !== 'done' && polls < 1_000_000) polls++
+  expect(await queue.counts()).toMatchObject({ done: 1 })
+})
+
 describe.each([
   ['a plain log', false],
   ['a shared log', true],

@@ -2,7 +2,7 @@
 
 import { backoffMs, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../../runtime/due-alarm.js'
-import { sleep } from '../../runtime/timers.js'
+import { setImmediate, sleep } from '../../runtime/timers.js'
 import { QueueServices } from '../queue/service/queue-services.js'
 import { loadFileSystem } from '../shared/file-system.js'
 import { thisMachine } from '../shared/machine.js'
@@ -48,7 +48,11 @@ export class HostQueues {
   }
 
   handle(request: RelayedRequest, process: number | undefined): Promise<unknown> {
-    return this.#relay?.handle(request) ?? this.services.handle(request as QueueRequest, process)
+    const relay = this.#relay
+    if (relay === undefined) return this.services.handle(request as QueueRequest, process)
+    if ('worker' in request || request.op === 'areNew') return relay.handle(request)
+    // The service may answer without any I/O, so a caller that polls would starve the event loop.
+    return new Promise((resolve) => void setImmediate(resolve)).then(() => relay.handle(request))
   }
 
   async #openLog(target: ScheduleTarget): Promise<QueueLog> {

@@ -29,8 +29,8 @@ const SLACK_BYTES_MIN = 8192
 const ROWS_BYTES = 3 * STORED_ROW_BYTES
 /** A checkpoint is written once a replay would apply this many records and rows after the last one, or a quarter as many as there are jobs. */
 const TAIL_ITEMS = 250_000
-/** A checkpoint must write this many rows for each item that arrives meanwhile, so that a busy queue does not outrun it. */
-const ROWS_PER_ITEM = 16
+/** A checkpoint must write this many rows for each item that arrives meanwhile, so that a busy queue does not outrun it. Its own parts count too. */
+const ROWS_PER_ITEM = 12
 /** An entry with more pages would not fit into a reader's window. */
 const PART_PAGES_MAX = 3
 /** A replay applies an item in about the time in which it reads this much. */
