@@ -1,6 +1,6 @@
 // Mistakes that are easy to make after using other job queues.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { withTestKit } from '#actors/index.js'
 
 test('a handler that throws what postpone returns is postponed, and one that throws an error afterwards fails', () =>
@@ -36,4 +36,17 @@ test('a refusal names what to pass instead', () =>
     await expect(walrus.transaction((tx) => tx.append(queue as never, 1))).rejects.toThrow('queue.topic')
     const { id } = await queue.add(null, { id: 'hourly', everyMs: 3_600_000 })
     await expect(until(queue.result(id))).rejects.toThrow('ID@TIME')
+  }))
+
+test('a worker warns of the first job that fails for good, and of no other failure', () =>
+  withTestKit(async ({ walrus, until }) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const queue = await walrus.queue<null>('jobs')
+    queue.work((_, { attempt }) => Promise.reject(new Error(`attempt ${attempt}`)), { retryMs: [10] })
+    for (const id of ['a', 'b']) {
+      await queue.add(null, { id })
+      await expect(until(queue.result(id))).rejects.toThrow('JOB_FAILED')
+    }
+    expect(warn.mock.calls.map(([words]) => String(words))).toEqual([expect.stringMatching(/job "a" .* attempt 2/)])
   }))

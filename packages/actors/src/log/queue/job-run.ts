@@ -37,6 +37,8 @@ export interface RunHost {
   isCausedByShutdown(error: unknown): boolean
   deadLetters(): Promise<DeadLetters>
   onProgress(run: JobRun): void
+  /** The job has no attempt left, and no topic takes its dead letter. */
+  onGivenUp(id: string, error: unknown): void
   /** Called at most once for a run. */
   onOutcome(run: JobRun, kind: OutcomeKind, delayMs: number, note: JobNote): void
 }
@@ -181,7 +183,10 @@ export class JobRun {
     const host = this.#host
     const [offset, tries, , record] = this.#grant
     if (this.isAborted) return this.end('release')
-    if (host.options.deadLetters === undefined || record === null) return this.end('failed', 0, noteOf(error))
+    if (host.options.deadLetters === undefined || record === null) {
+      host.onGivenUp(record?.[0] ?? `#${offset}`, error)
+      return this.end('failed', 0, noteOf(error))
+    }
     const [id, timestamp, , bytes] = record
     const header: JobHeader = { ...(this.#headers[QUEUE_HEADER] as JobHeader), failed: [offset, this.sequence] }
     const failed: FailedRecord = {

@@ -1,4 +1,4 @@
-import { backoffMs, invalidOption, systemErrorCode, type Timer } from '@walrus-log/core'
+import { backoffMs, invalidOption, shown, systemErrorCode, type Timer } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
@@ -6,7 +6,7 @@ import { after, setImmediate } from '../../runtime/timers.js'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import { isOutage } from '../client/outages.js'
 import { DeadLetters } from '../groups/dead-letters.js'
-import { type StopOptions, stopDeadlineOf } from '../groups/each/each-options.js'
+import { type StopOptions, stopDeadlineOf, summaryOf } from '../groups/each/each-options.js'
 import { type GroupClient, memberIdentity, type OpenConsumer } from '../groups/group-client.js'
 import { awaitEnd } from '../shared/giving-up.js'
 import { randomId } from '../shared/machine.js'
@@ -66,6 +66,7 @@ export class QueueWorker {
   #failure: unknown
   #onEnded: () => void = () => {}
   #warned = ''
+  #hasGivenUp = false
 
   /** @internal */
   constructor(
@@ -88,6 +89,7 @@ export class QueueWorker {
       isCausedByShutdown: (error) => this.#isCausedByShutdown(error),
       deadLetters: () => this.#openLetters(),
       onProgress: (run) => this.#noteProgress(run),
+      onGivenUp: (id, error) => this.#maybeWarnOfFailure(id, error),
       onOutcome: (run, kind, delayMs, note) => {
         if (this.#runs.get(run.job) !== run) return
         this.#outcomes.push([run, [run.job, run.sequence, kind, delayMs, note, run.mark]])
@@ -256,6 +258,14 @@ export class QueueWorker {
       emitWarning({ words, code: 'WALRUS_QUEUE_FAILED' })
     }
     await new Promise<void>((resolve): Timer => after(backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX), resolve))
+  }
+
+  /** Otherwise a handler with a typo would fail every job in silence. */
+  #maybeWarnOfFailure(id: string, error: unknown): void {
+    if (this.#hasGivenUp) return
+    this.#hasGivenUp = true
+    const words = `job ${shown(id)} of queue ${this.#host.topic} has failed with ${summaryOf(error)}; this worker reports no further failures, so see them with list('failed') or 'walrus queue'`
+    emitWarning({ words, code: 'WALRUS_JOB_FAILED' })
   }
 
   #wake(): void {
