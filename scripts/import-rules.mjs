@@ -45,7 +45,7 @@ export const IMPORT_RULES = {
     'log/groups log/groups/{admin,coordinator,each}':
       'runtime/** log/{shared,values,lanes,client,append,read,transaction,groups/**}',
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
-    'log/queue/service': 'runtime log/{shared,values,read}',
+    'log/queue/service': 'runtime runtime/messages log/{shared,values,read}',
     'log/queue': 'runtime/** log/{shared,values,client,groups/**,queue/service}',
     'log/raw/{raw-partition,raw-reader,read-positions}.ts': 'runtime/** log/{shared,lanes,pool,client,append}',
     'log/host':

@@ -48,7 +48,7 @@ export const ONE_THREAD_BUDGETS = {
 export const SHARED_LOG_BUDGETS = {
   'shared-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
   'owner-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
-  'queue-job': { socketMessages: 8, threadMessages: 9, syncs: 3, poolTasks: 0 },
+  'queue-job': { socketMessages: 5, threadMessages: 10, syncs: 3, poolTasks: 0 },
 }
 
 /** @type {Record<string, Record<string, number>>} */

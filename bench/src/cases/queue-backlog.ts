@@ -9,24 +9,40 @@ const JOBS = 1_000_000
 /** The baseline shows what a takeover costs without a backlog. */
 const JOBS_FEW = 1000
 const MEGABYTE = 1e6
+const FIGURES = [
+  { name: 'start', unit: 'ms', target: atMost(3000) },
+  { name: 'retained', unit: 'MB', target: atMost(150) },
+  { name: 'resident', unit: 'MB' },
+] as const
 
-/** Kills the owner of a shared log again and again. Each successor's growth includes the files and threads that an owner opens. */
-async function takeOver(settings: Settings, jobs: number): Promise<{ ms: number[]; megabytes: number[] }> {
-  const start = () => startSteps<BacklogSteps>('./backlog-process.js', [join(settings.directory, `backlog-${jobs}`)])
-  const samples = { ms: [] as number[], megabytes: [] as number[] }
-  let owner = await start()
+type Samples = Record<(typeof FIGURES)[number]['name'], number[]>
+
+/**
+ * Kills the owner of a shared log again and again. `resident` is how much each successor's process has grown when its first job starts, with its
+ * new threads and its garbage. `retained` is what the queue keeps, which a plain open of the same log then shows.
+ */
+async function measure(settings: Settings, jobs: number): Promise<Samples> {
+  const directory = join(settings.directory, `backlog-${jobs}`)
+  const start = (mode: 'shared' | 'plain') => startSteps<BacklogSteps>('./backlog-process.js', [directory, mode])
+  const samples: Samples = { start: [], retained: [], resident: [] }
+  let owner = await start('shared')
   try {
     if ((await owner.run('add', jobs)) !== jobs) throw new Error(`the queue does not have ${jobs} waiting jobs`)
     for (let round = 0; round < settings.rounds; round++) {
-      const [ending, next] = [owner, await start()]
+      const [ending, next] = [owner, await start('shared')]
       const before = await next.run('residentBytes')
       const startMs = performance.now()
       owner = next
       await ending.kill()
       await next.run('work')
-      samples.ms.push(performance.now() - startMs)
-      samples.megabytes.push(((await next.run('residentBytes')) - before) / MEGABYTE)
+      samples.start.push(performance.now() - startMs)
+      samples.resident.push(((await next.run('residentBytes')) - before) / MEGABYTE)
     }
+    await owner.kill()
+    owner = await start('plain')
+    const before = await owner.run('retainedBytes')
+    await owner.run('work')
+    samples.retained.push(((await owner.run('retainedBytes')) - before) / MEGABYTE)
     return samples
   } finally {
     await owner.kill()
@@ -35,29 +51,20 @@ async function takeOver(settings: Settings, jobs: number): Promise<{ ms: number[
 
 export const queueBacklog: Case = {
   name: 'queue-backlog',
-  about: "a shared log's takeover with a million waiting jobs: the time until one starts, and the new owner's memory",
+  about: "a shared log's takeover with a million waiting jobs: the time until one starts, and the queue's memory",
   isOptional: true,
   async run(settings) {
-    const few = await takeOver(settings, JOBS_FEW)
-    const many = await takeOver(settings, scaled(settings, JOBS, 2 * JOBS_FEW))
-    const common = { against: `${JOBS_FEW} jobs`, on: 'value' } as const
-    return [
+    const few = await measure(settings, JOBS_FEW)
+    const many = await measure(settings, scaled(settings, JOBS, 2 * JOBS_FEW))
+    return FIGURES.map(({ name, ...figure }) =>
       figureOf({
-        ...common,
-        name: 'queue-backlog/start',
-        unit: 'ms',
-        values: many.ms,
-        baselines: few.ms,
-        target: atMost(3000),
+        ...figure,
+        name: `queue-backlog/${name}`,
+        against: `${JOBS_FEW} jobs`,
+        on: 'value',
+        values: many[name],
+        baselines: few[name],
       }),
-      figureOf({
-        ...common,
-        name: 'queue-backlog/memory',
-        unit: 'MB',
-        values: many.megabytes,
-        baselines: few.megabytes,
-        target: atMost(150),
-      }),
-    ]
+    )
   },
 }

@@ -1,5 +1,8 @@
-// A process of a shared log that fills a queue, or waits to take it over.
+// A process that fills a queue, or waits to take it over. A plain log's queue is in this thread's heap, which can be measured.
 
+import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { Walrus } from '@walrus-log/actors'
 import { answerSteps } from './steps.js'
 
@@ -7,7 +10,11 @@ const TENANTS = 1000
 const BULK_JOBS = 5000
 const INPUT = 'x'.repeat(500)
 
-const walrus = await Walrus.open(process.argv[2], { shared: true })
+/** Buffers are freed in the background. */
+const SWEEP_MS = 100
+
+const [directory, mode] = process.argv.slice(2)
+const walrus = await Walrus.open(directory, { shared: mode === 'shared' })
 const queue = await walrus.queue<string>('jobs')
 
 const steps = {
@@ -21,6 +28,16 @@ const steps = {
     return (await queue.counts()).waiting
   },
   residentBytes: async () => process.memoryUsage.rss(),
+  /** The heap and buffers that survive a collection. */
+  async retainedBytes() {
+    setFlagsFromString('--expose-gc')
+    const collect = runInNewContext('gc')
+    collect()
+    await sleep(SWEEP_MS)
+    collect()
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    return heapUsed + arrayBuffers
+  },
   /** Resolves when the first job has started. */
   work: () =>
     new Promise<void>((resolve) => {

@@ -2,6 +2,7 @@
 
 import { promises as files } from 'node:fs'
 import { actorMetrics } from '@walrus-log/actors'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/shared/queue.js'
 import { measureQueues, QUEUE_METRICS } from '@walrus-log/actors/internal/log/shared/queue-stats.js'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'
@@ -12,7 +13,6 @@ import type { ReplicaStatus } from '../replication/replica-calls.js'
 import type { CertificateExpiry } from '../security/own-certificates.js'
 import type { AckLatency } from './ack-latency.js'
 import type { GroupApi, GroupProgress } from './api/groups.js'
-import type { Dispatcher } from './dispatch.js'
 import type { KafkaListener } from './kafka/listener.js'
 import type { PartDependencies } from './part.js'
 import type { DataThreads } from './threads/data-threads.js'
@@ -34,7 +34,7 @@ export interface NodeMetric {
 }
 
 export interface MetricSources extends PartDependencies<'replicas' | 'isAlive' | 'pools' | 'catalog'> {
-  dispatcher: Dispatcher
+  dispatcher: { readonly parts: { readonly methods: { queue?: (request: QueueRequest) => unknown } } }
   system: Actors
   threads: DataThreads
   waits: AckLatency

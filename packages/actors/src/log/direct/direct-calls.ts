@@ -1,10 +1,13 @@
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { QueueRequest } from '../shared/queue.js'
+import type { ScheduleTarget } from '../shared/schedule.js'
 import { pack, unpack } from '../values/msgpack.js'
 import * as frames from './frames.js'
 
 /** Other requests are rare, or would have to tell their callers of a repeat. */
 const DIRECT_OPS: readonly string[] = ['take', 'report', 'areNew', 'get', 'result']
+
+const NEW_JOBS_MAX = 256
 
 interface DirectCall {
   request: QueueRequest
@@ -22,6 +25,8 @@ export class DirectCalls {
   readonly #calls = new Map<number, DirectCall>()
   /** The connection does not keep the process alive. */
   readonly #keepAlive = new KeepAlive()
+  /** The offsets that recent acknowledgements have called new jobs. */
+  readonly #newJobs = new Map<number, ScheduleTarget>()
   #ids = 0
 
   constructor(output: frames.FrameWriter, forward: (request: QueueRequest) => Promise<unknown>) {
@@ -32,11 +37,26 @@ export class DirectCalls {
   /** Returns undefined if the request must go through the forwarding thread. A worker's first take does, because that registers the process. */
   maybeCall(request: QueueRequest): Promise<unknown> | undefined {
     if (!DIRECT_OPS.includes(request.op) || (request.op === 'take' && request.sequence <= 1)) return undefined
+    if (request.op === 'areNew' && this.#areKnownNew(request)) return Promise.resolve(request.offsets.map(() => true))
     const bytes = pack(request, 'request')
     if (bytes.length > frames.BATCH_BYTES_MAX) return undefined
     this.#output.call(++this.#ids, bytes)
     if (request.op !== 'take' && this.awaited++ === 0) this.#keepAlive.hold()
     return new Promise((resolve) => this.#calls.set(this.#ids, { request, resolve, pieces: undefined }))
+  }
+
+  noteNewJobs(queue: ScheduleTarget, offset: number, count: number): void {
+    // Jobs without an id are never asked about.
+    if (this.#newJobs.size >= NEW_JOBS_MAX) this.#newJobs.clear()
+    for (let at = offset; at < offset + count; at++) this.#newJobs.set(at, queue)
+  }
+
+  #areKnownNew({ topic, createdMs, offsets }: QueueRequest<'areNew'>): boolean {
+    const isKnown = (offset: number): boolean => {
+      const queue = this.#newJobs.get(offset)
+      return queue?.topic === topic && queue.createdMs === createdMs
+    }
+    return offsets.length > 0 && offsets.every(isKnown)
   }
 
   onAnswer({ id, flag, batches: payload }: frames.FrameItems): void {
@@ -54,6 +74,7 @@ export class DirectCalls {
   onDisconnected(): void {
     const calls = [...this.#calls.values()]
     this.#calls.clear()
+    this.#newJobs.clear()
     if (this.awaited > 0) this.#keepAlive.release()
     this.#keepAlive.close()
     this.awaited = 0

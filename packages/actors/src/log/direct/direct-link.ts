@@ -322,6 +322,8 @@ export class DirectLink implements Shortcut, FollowsLink {
       lane.partition.advance(ends, lane.losses)
       this.#checkFirst(lane.partition, ends.first)
     }
+    if (items.kind === frames.ACK && items.flag > 0)
+      this.#calls.noteNewJobs(lane.partition.key, items.value, items.flag)
     if (items.kind === frames.ACK) lane.settle(batch, items.value)
     else lane.fail(batch, items.flag === 1)
     this.#maybeLeave(lane)

@@ -33,7 +33,7 @@ export const WANTS_ENDS = 1
 export const WANTS_BATCHES = 2
 export const PING = 3
 
-/** Its value is the batch's outcome. It has ends if the batch is stored. */
+/** Its value is the batch's outcome. It has ends if the batch is stored. In a queue, its flag is the number of its records if all are known to be new jobs. */
 export const ACK = 4
 /** The batch must be sent again. The flag is set if this attempt has stored nothing. */
 export const FAIL = 5
@@ -50,6 +50,8 @@ export const ANSWER_FAILED = 2
 
 /** A larger batch goes through the forwarding thread, which sends it while the main thread fills the next one. */
 export const BATCH_BYTES_MAX = 32 * 1024
+/** The limit on the jobs that an `ACK` calls new. With more, a separate request costs little for each. */
+export const VERDICTS_MAX = 16
 /** More new bytes than this are only announced, and are read from the files. */
 export const PUSH_BYTES_MAX = 256 * 1024
 /** A frame is sent before its turn ends if it has reached this size. */

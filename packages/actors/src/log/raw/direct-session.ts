@@ -1,6 +1,6 @@
-import { isFaultOfProcess, systemErrorCode } from '@walrus-log/core'
+import { BATCH_RECORD_COUNT_AT, isFaultOfProcess, systemErrorCode } from '@walrus-log/core'
 import { PARTITIONS_OPEN_MAX } from '../../runtime/memory/layout.js'
-import { queueMicrotask } from '../../runtime/timers.js'
+import { clearImmediate, queueMicrotask, setImmediate } from '../../runtime/timers.js'
 import * as frames from '../direct/frames.js'
 import { decodeRefusal } from '../lanes/outcome.js'
 import type { DistantPartition, PartitionEnds } from '../shared/destination.js'
@@ -74,7 +74,13 @@ export class DirectSession {
   }
 
   #append(id: number, { topic, createdMs, partition }: DistantPartition, isFirst: boolean, batch: Uint8Array): void {
+    const served = this.#topics.served(topic)
+    const jobs = served.place?.config.owner === 'queue' ? recordCountOf(batch) : 0
     const onSettled = ([outcome, ends, refusal]: ServedAppend): void => {
+      if (jobs > 0 && jobs <= frames.VERDICTS_MAX && outcome >= 0 && Number.isInteger(outcome)) {
+        const offsets = Array.from({ length: jobs }, (_, at) => outcome + at)
+        return this.#acknowledgeJobs(id, { op: 'areNew', topic, createdMs, offsets }, ends)
+      }
       const fault = refusal === undefined ? undefined : decodeRefusal(refusal, 'a partition')
       if (fault === undefined || !isFaultOfProcess(fault)) return this.#reply(frames.ACK, 0, id, outcome, ends)
       // As in `OwnerSession`, the client does not hear of this fault if another process takes over.
@@ -83,7 +89,22 @@ export class DirectSession {
     const onFailed = (error: unknown): void => {
       if (!this.#owner.isClosing) this.#reply(frames.FAIL, Number(systemErrorCode(error) === 'NOT_CONNECTED'), id)
     }
-    this.#topics.served(topic).append({ createdMs, partition, isFirst, isResent: false, batch }, onSettled, onFailed)
+    served.append({ createdMs, partition, isFirst, isResent: false, batch }, onSettled, onFailed)
+  }
+
+  /** If the service can tell within this turn that the jobs are new, the acknowledgement says so, which saves `add` a round trip. */
+  #acknowledgeJobs(id: number, request: QueueRequest<'areNew'>, ends: PartitionEnds | undefined): void {
+    const { offsets } = request
+    let isSent = false
+    const send = (verdicts: unknown): void => {
+      if (isSent) return
+      isSent = true
+      clearImmediate(turnEnd)
+      const areNew = Array.isArray(verdicts) && verdicts.every((isNew) => isNew === true)
+      this.#reply(frames.ACK, areNew ? offsets.length : 0, id, offsets[0], ends)
+    }
+    const turnEnd = setImmediate(() => send(undefined))
+    this.#topics.queue(request).then(send, send)
   }
 
   #follow(id: number, key: DistantPartition, wants: number): void {
@@ -136,4 +157,10 @@ export class DirectSession {
   end(): void {
     for (const id of [...this.#subscriptions.keys()]) this.#unsubscribe(id)
   }
+}
+
+/** The batch may be unaligned, or too short. */
+function recordCountOf(batch: Uint8Array): number {
+  const at = BATCH_RECORD_COUNT_AT
+  return batch[at] | (batch[at + 1] << 8) | (batch[at + 2] << 16) | (batch[at + 3] << 24)
 }

@@ -279,17 +279,15 @@ export class JobTable {
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
   load([bytes, tenants]: TablePart): void {
-    const { buffer, byteOffset } = bytes.byteOffset % 8 === 0 ? bytes : new Uint8Array(bytes)
-    const rows = new Int32Array(buffer, byteOffset, bytes.length / 4)
-    const doubles = new Float64Array(buffer, byteOffset, bytes.length / 8)
+    const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
-    for (let at = 0; at < rows.length; at += STORED_INTS) {
-      if (this.slotOf(doubles[at / 2 + NUMBER]) >= 0) continue
+    for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {
+      if (this.slotOf(rows.getFloat64(at + 8 * NUMBER, true)) >= 0) continue
       const slot = this.#takeSlot()
       const page = this.#ints[slot >>> PAGE_SHIFT]
       const to = (slot & (PAGE_ROWS - 1)) * ROW_INTS
-      for (let field = 0; field < STORED_INTS; field++) page[to + field] = rows[at + field]
-      this.#enter(slot, names.get(rows[at + TENANT]))
+      for (let field = 0; field < STORED_INTS; field++) page[to + field] = rows.getInt32(at + 4 * field, true)
+      this.#enter(slot, names.get(page[to + TENANT]))
     }
   }
 

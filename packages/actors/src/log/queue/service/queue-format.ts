@@ -2,6 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { encodeBatch, QUEUE_PRODUCER_ID, stampBatch, WalrusError } from '@walrus-log/core'
+import { Packr } from '../../../runtime/messages/packr.js'
 import { REDRIVEN_HEADER } from '../../read/batch.js'
 import { CONTROL_HEADER } from '../../read/control-records.js'
 import {
@@ -63,6 +64,10 @@ export interface Entry extends EntryHead {
   duplicates: number[]
 }
 
+/** The work of replaying an entry's rows, as a number of jobs' records. Those take longer, because their ids are hashed. */
+export const itemsOf = ({ rows, removed, duplicates }: Pick<Entry, 'rows' | 'removed' | 'duplicates'>): number =>
+  (rows.length + removed.length + duplicates.length) / 4
+
 const CONTROL_HEADERS = Uint8Array.from(pack({ [CONTROL_HEADER]: true }, 'headers'))
 
 /** Returns a closed batch. The entry is the key of a control record, so that readers skip it without decoding it. */
@@ -76,10 +81,13 @@ export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
   return region.view(0, length)
 }
 
-/** The result shares no memory with `key`. */
-export function decodeEntry(key: Uint8Array, offset: number): Entry {
+/** Copying a checkpoint's parts would double the memory that a replay takes. */
+const viewingPackr = new Packr({ useRecords: false })
+
+/** Unless the entry `isKept`, its bytes are views of `key`. */
+export function decodeEntry(key: Uint8Array, offset: number, isKept = true): Entry {
   // biome-ignore lint/suspicious/noExplicitAny: the inverse of `encodeEntry`
-  const [version, head, part, rows, removed, duplicates] = unpack(key) as any[]
+  const [version, head, part, rows, removed, duplicates] = (isKept ? unpack(key) : viewingPackr.unpack(key)) as any[]
   if (version !== VERSION)
     throw new WalrusError('FORMAT_VERSION', `the queue's entry at offset ${offset} needs a newer release; upgrade`)
   const [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer] = head

@@ -38,8 +38,9 @@ export class Scanned {
   timestampFirst = 0
   readonly parts = emptyRecordParts()
 
-  entry(): Entry {
-    return decodeEntry(this.region.view(this.parts.keyAt, this.parts.keyLength), this.offset)
+  /** Its bytes are views, unless it `isKept`. */
+  entry(isKept = true): Entry {
+    return decodeEntry(this.region.view(this.parts.keyAt, this.parts.keyLength), this.offset, isKept)
   }
 
   /** The record is a view, unless it `isKept`. */

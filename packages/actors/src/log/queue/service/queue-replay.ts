@@ -1,6 +1,6 @@
 import { INDEXED_JOBS_MAX } from '../../shared/queue.js'
 import { JobTable, NOTE_AT, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES, WAITING } from './job-table.js'
-import { type Entry, type EntryHead, headersOf, newJobOf, noteBytes, type Row } from './queue-format.js'
+import { type Entry, type EntryHead, headersOf, itemsOf, newJobOf, noteBytes, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned } from './queue-records.js'
 
 /** How many duplicates are remembered for the callers that ask about their `add`. */
@@ -86,7 +86,7 @@ export class QueueReplay {
   readonly #visit = (record: Scanned): void => {
     const { offset } = record
     this.items++
-    if (record.isEntry) this.#apply(record.entry(), offset)
+    if (record.isEntry) this.#apply(record.entry(false), offset)
     else if (offset < this.head.seen || (this.#addsUndecided && !this.isFull)) this.table.add(record.newJob())
   }
 
@@ -99,7 +99,7 @@ export class QueueReplay {
     const { table } = this
     if (head.seen >= this.head.seen) this.head = head
     this.entryAt = offset
-    this.items += rows.length + removed.length + duplicates.length
+    this.items += itemsOf(entry)
     if (part !== null) table.load(part)
     for (const row of rows) this.#applyRow(row, offset)
     for (const number of duplicates) this.duplicates.add(number)
@@ -149,7 +149,7 @@ async function findHead(records: QueueRecords, first: number, last: number): Pro
   for (let end = last, span = 1; end > first; end -= span, span *= 8) {
     let head: EntryHead | undefined
     const visit = (record: Scanned): void => {
-      if (record.isEntry) head = record.entry()
+      if (record.isEntry) head = record.entry(false)
     }
     for (let next = Math.max(end - span, first); next < end; )
       next = await records.scan(next, end, span > 64 ? SCAN_BYTES : LOOKUP_BYTES, { visit, onDamage() {} })

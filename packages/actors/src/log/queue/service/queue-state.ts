@@ -92,8 +92,8 @@ export class QueueState {
   /** Waiting jobs are queued in the order in which they were added. */
   #index(): void {
     const { table } = this
-    const slots: number[] = []
-    for (let slot = 0; slot < table.slotsEnd; slot++) if (table.stateOf(slot) !== FREE) slots.push(slot)
+    const slots = new Array<number>(table.size)
+    for (let slot = 0, count = 0; slot < table.slotsEnd; slot++) if (table.stateOf(slot) !== FREE) slots[count++] = slot
     // The slots are in long ascending runs, which an array's sort merges quickly.
     slots.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))
     this.#ids.reserve(table.size)

@@ -16,7 +16,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
-import { encodeEntry, LOST_NOTE, newJobOf, type Offer, type Row } from './queue-format.js'
+import { encodeEntry, itemsOf, LOST_NOTE, newJobOf, type Offer, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
 import { Changes, QueueState } from './queue-state.js'
@@ -27,8 +27,8 @@ const SLACK_BYTES = 16 * 1024 * 1024
 const SLACK_BYTES_MIN = 8192
 /** An estimate of a job's share of the rows and checkpoints. */
 const ROWS_BYTES = 3 * STORED_ROW_BYTES
-/** A checkpoint is written once a replay would apply this many records and rows after the last one, or a quarter as many as there are jobs. */
-const TAIL_ITEMS = 250_000
+/** A checkpoint is written once a replay would apply this many items after the last one, and an eighth as many as there are jobs. */
+const TAIL_ITEMS = 120_000
 /** A checkpoint must write this many rows for each item that arrives meanwhile, so that a busy queue does not outrun it. Its own parts count too. */
 const ROWS_PER_ITEM = 12
 /** An entry with more pages would not fit into a reader's window. */
@@ -210,7 +210,7 @@ export class QueueStore {
   }
 
   get #isCheckpointDue(): boolean {
-    return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 4)
+    return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 8)
   }
 
   /** Whether further parts should be written before the next turn. */
@@ -258,7 +258,7 @@ export class QueueStore {
     this.offer = offer
     this.offered = undefined
     this.#uncoveredItems = 0
-    this.#tailItems += rows.length + removed.length + duplicates.length
+    this.#tailItems += itemsOf({ rows, removed, duplicates })
     // A power failure must not keep the trim, and lose the copies.
     const offset = await this.#log.append(batch, trims)
     for (const [number, , , , , , note, copy] of rows) {
