@@ -42,7 +42,7 @@ export const ENTRIES = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
     // These need a build of the last release.
-    ...below(`${CLUSTER}/released`, 'shared upgrade wal'),
+    ...below(`${CLUSTER}/released`, 'queues shared upgrade wal'),
     // Long procedures on real processes.
     ...below(CLUSTER, 'runbook chaos controller/running'),
     ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),

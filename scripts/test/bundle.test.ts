@@ -67,6 +67,8 @@ export const text = '\u2019'\n`,
   for (const entry of [
     'schedule/scheduler',
     'shared/schedule',
+    'shared/queue',
+    'shared/queue-stats',
     'raw/raw-log',
     'raw/served-log',
     'shared/errors',
@@ -76,6 +78,7 @@ export const text = '\u2019'\n`,
   ]) {
     write(`packages/actors/dist/log/${entry}.js`, "export { part } from '../../part.js'\n")
   }
+  write('packages/actors/dist/log/queue/service/queue-services.js', "export { part } from '../../../part.js'\n")
   write('packages/actors/dist/log/record-parts.js', "export { part } from '../part.js'\n")
   write('packages/actors/dist/runtime/async-context.js', "export { part } from '../part.js'\n")
   write('packages/actors/dist/log/host/event-warnings.js', "export { part } from '../../part.js'\n")

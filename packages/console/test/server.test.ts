@@ -26,7 +26,7 @@ const GROUP = { topic: 't', group: 'g' }
 const ACTIONS = [
   ...['pauseGroup', 'resumeGroup', 'resetGroup', 'deleteGroup', 'redrive', 'discard', 'unschedule'],
   ...['runScheduled', 'pauseScheduled', 'resumeScheduled', 'retryNow', 'failNow', 'runReminder', 'deleteEntity'],
-  ...['send', 'redriveEdited'],
+  ...['send', 'redriveEdited', 'cancelJob', 'retryJob', 'pauseQueue', 'clearQueue'],
 ]
 const FOR_COMMANDS = [
   'createTopic',

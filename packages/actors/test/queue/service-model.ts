@@ -40,6 +40,8 @@ export interface Job {
   timeMs: number
   /** The worker and its take. */
   lease: string | undefined
+  /** It still runs, and an entry has stored its cancellation. */
+  isCancelling?: boolean
   note: string | null
   /** The offset of its record, or of its last copy. */
   recordAt: number
@@ -148,6 +150,7 @@ export class ServiceModel {
       const [, index, tries, crashes, timeMs, stored, note, copy] = row
       Object.assign(job, { state: JOB_STATES[index], tries, crashes, timeMs })
       job.lease = stored === null ? undefined : leaseOf(stored[0], stored[2])
+      job.isCancelling = stored?.[3] ?? false
       if (note !== undefined) job.note = noteText(note)
       if (copy !== undefined) job.recordAt = offset
       if (job.lease !== undefined && job.lease !== lease) started.push(job)
@@ -192,6 +195,8 @@ export class ServiceModel {
     const job = this.jobs.get(number)
     assert(job !== undefined, `job ${number} is removed, but not kept`)
     const requests = this.#requests
+    // A new service ends the leases of dead workers before its first turn, in which a cancelled job may already expire.
+    if (job.isCancelling) job.state = 'cancelled'
     const peers = [...this.jobs.values()].filter(({ state }) => state === job.state).length
     const isOver = this.#hasExpired(job, settings) || (isFinished(job) && peers + entry.rows.length > settings.keepMax)
     // It may have changed its state in the same turn.

@@ -1,21 +1,53 @@
 import { expect, test } from 'vitest'
 import { listenConsole } from '../../../../dist/index.js'
 import { walrus } from '../../../command/test/support/walrus-command.js'
-import { openLog, startIncident, UNLUCKY } from '../../../console/test/support/logs.js'
+import { openLog, startIncident, startQueue, UNLUCKY } from '../../../console/test/support/logs.js'
 import { section } from './pages.js'
 
 const reminders = section('runbook.md', 'Reminders fail or are overdue')
 const letters = section('runbook.md', 'Records went to the dead letters')
+const jobs = section('runbook.md', 'Jobs wait or fail')
+
+const runnerIn =
+  (dir: string) =>
+  async (line: string): Promise<string> => {
+    const { code, stdout, stderr } = await walrus([...line.split(' ').slice(1), '--dir', dir])
+    expect(code, stderr).toBe(0)
+    return stdout
+  }
+
+test('the commands show why jobs wait or have failed, and get them going again', async () => {
+  const { walrus: log, dir } = await openLog()
+  const queue = await startQueue(log)
+  await using _console = await listenConsole(log)
+  const run = (command: string, id = '') =>
+    runnerIn(dir)(
+      jobs
+        .command(`walrus queue ${command}`)
+        .replace('QUEUE', 'reports')
+        .replace(/ID|STATE/, id),
+    )
+
+  await queue.pause()
+  expect(await run('describe')).toContain('paused')
+  expect(await run('jobs')).toContain('no <b>paper</b>')
+  expect(await run('get', 'failed')).toMatch(/\bat .*logs\.ts/)
+
+  await run('clear', 'delayed')
+  expect(await queue.get('delayed')).toBeUndefined()
+  await run('retry', 'failed')
+  await run('cancel', 'running')
+  await run('resume')
+  expect(await queue.result('failed')).toBe('printed')
+  expect(await queue.result('waiting')).toBe('printed')
+  expect((await queue.get('running'))?.state).toBe('cancelled')
+})
 
 test('the commands show why a reminder and dead letters failed, and both succeed after the fix', async () => {
   const { walrus: log, dir } = await openLog()
   const { billing, stored, invoiced, settled } = await startIncident(log)
   await using _console = await listenConsole(log)
-  const run = async (line: string): Promise<string> => {
-    const { code, stdout, stderr } = await walrus([...line.split(' ').slice(1), '--dir', dir])
-    expect(code, stderr).toBe(0)
-    return stdout
-  }
+  const run = runnerIn(dir)
 
   expect(await run(reminders.command('walrus reminder list').replace('TYPE', 'customers'))).toContain('mailbox full')
   expect(await run(`${reminders.command('walrus reminder run')} customers ${UNLUCKY} payment`)).toContain('payment')

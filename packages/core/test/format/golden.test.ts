@@ -210,8 +210,10 @@ describe('the specification', () => {
     }
     // In order: segment, batch and record header; index header, entry and part; gaps header and entry; producers header and its two
     // entries; compression header and block entry; stub and extent; compaction state; partition state; WAL frame and entry; watermarks
-    // header and entry; cursor; staged value.
-    expect(sizes).toEqual([64, 96, 16, 96, 24, 16, 32, 32, 48, 24, 24, 64, 16, 72, 20, 64, 64, 32, 40, 64, 64, 32, 8])
+    // header and entry; cursor; staged value; a queue's checkpoint row.
+    expect(sizes).toEqual([
+      64, 96, 16, 96, 24, 16, 32, 32, 48, 24, 24, 64, 16, 72, 20, 64, 64, 32, 40, 64, 64, 32, 8, 64,
+    ])
   })
 
   it('contains an exact hex dump of the golden segment', () => {

@@ -264,7 +264,7 @@ export class QueueWorker {
   #maybeWarnOfFailure(id: string, error: unknown): void {
     if (this.#hasGivenUp) return
     this.#hasGivenUp = true
-    const words = `job ${shown(id)} of queue ${this.#host.topic} has failed with ${summaryOf(error)}; this worker reports no further failures, so see them with list('failed') or 'walrus queue'`
+    const words = `job ${shown(id)} of queue ${this.#host.topic} has failed with ${summaryOf(error)}; this worker reports no further failures, so see them with list('failed') or 'walrus queue jobs ${this.#host.topic} failed'`
     emitWarning({ words, code: 'WALRUS_JOB_FAILED' })
   }
 
