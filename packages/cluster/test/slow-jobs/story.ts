@@ -6,6 +6,7 @@ import type { DeliveryContext, Producer, Topic, Walrus } from '@walrus-log/actor
 import { clearTimeout, setTimeout } from '@walrus-log/actors/internal/runtime/timers.js'
 import { defineActor } from '@walrus-log/actors/internal/system/kernel/define-actor.js'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
+import { DRAIN_HALT_MS } from '../../../core/src/cursor/drain.js'
 import type { Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
 import type { Stage, StageProcess } from './stages.js'
@@ -225,13 +226,14 @@ export class Story {
     this.#isSending = true
     await this.pass(MEDIUM_MS * (1 + this.stage.random()))
     this.#say(fault)
+    const faultMs = this.stage.nowMs()
     const limits: Limits = await FAULTS[fault](this)
     await this.pass(limits.lastsMs ?? 3 * MEDIUM_MS)
     this.#isSending = false
     const isDone = ({ runs, isCrashing }: Job): boolean => isCrashing || runs.some(({ endMs }) => endMs !== undefined)
     await this.until('all jobs have run', () => this.jobs.every(isDone))
     await this.#checkLog()
-    this.#checkLimits(limits)
+    this.#checkLimits(limits, faultMs)
   }
 
   #say(line: string): void {
@@ -349,7 +351,24 @@ export class Story {
     assert.deepEqual(new Set(done), new Set(ids(false)), 'each healthy job has stored its result')
   }
 
-  #checkLimits({ waitMs, mayRepeat, repeatsMax = PARALLEL }: Limits): void {
+  /**
+   * How long a later halt of a `Drain` may hold the job. One begins when a slow run that outlasted the first halt ends, and
+   * can last until the slow runs that have started beside that one are over. Returns 0 if the job was not sent during one.
+   */
+  #laterHaltMs({ partition, sentMs }: Job, faultMs: number): number {
+    const slow = this.jobs.flatMap((job) => (job.partition === partition && job.ms > SHORT_MS ? job.runs : []))
+    const startedBesideOverdue = ({ worker, startMs }: Run): boolean =>
+      startMs > faultMs + DRAIN_HALT_MS &&
+      slow.some(
+        ({ endMs = 0, ...run }) =>
+          run.worker === worker && startMs <= endMs && endMs <= sentMs + SLACK_MS && run.startMs < startMs,
+      )
+    const endsMs = slow.filter(startedBesideOverdue).map(({ endMs = 0 }) => endMs)
+    const heldMs = Math.max(0, ...endsMs) - sentMs
+    return heldMs > 0 ? heldMs + SLACK_MS : 0
+  }
+
+  #checkLimits({ waitMs, mayRepeat, repeatsMax = PARALLEL }: Limits, faultMs: number): void {
     const repeatedIn = new Map<Worker, number>()
     const waitsMs: number[] = []
     for (const [id, job] of this.jobs.entries()) {
@@ -359,7 +378,8 @@ export class Story {
       for (const { worker } of excused) repeatedIn.set(worker, (repeatedIn.get(worker) ?? 0) + 1)
       if (job.ms !== SHORT_MS) continue
       const waitedMs = Math.round(job.runs[0].startMs - job.sentMs)
-      assert(waitedMs <= waitMs(job), `job ${id} of 5 ms waited for ${waitedMs} ms in partition ${job.partition}`)
+      const limitMs = Math.max(waitMs(job), this.#laterHaltMs(job, faultMs))
+      assert(waitedMs <= limitMs, `job ${id} of 5 ms waited for ${waitedMs} ms in partition ${job.partition}`)
       waitsMs.push(waitedMs)
     }
     for (const count of repeatedIn.values()) assert(count <= repeatsMax, `${count} runs of one worker were repeated`)

@@ -308,7 +308,8 @@ export class Story {
         if (past > this.#acknowledged) throw new Error(`${past} records are readable by a stale watermark`)
         // Use a clone, because the reader's syncs would hide a recovery that omits its own.
         const disk = this.disk.clone()
-        const shown = findReadable({ ...place, fs: disk, watermark: stale }).offset
+        const show = (): number => findReadable({ ...place, fs: disk, watermark: stale }).offset
+        const shown = this.#afterUnseenFailures(disk, show)
         if (shown < this.#acknowledged) throw new Error(`a stale watermark hides the records from offset ${shown} on`)
         disk.losePower(randomOf(this.recoveries))
         // Pages that a failed sync has dropped become durable only when a writer rewrites them.
@@ -318,6 +319,18 @@ export class Story {
       intact = readable(undefined)
     })
     return intact
+  }
+
+  /** The first sync after a failed write-back reports that failure, also to a reader. Each error must use up one such failure. */
+  #afterUnseenFailures(disk: SimulatedDisk, read: () => number): number {
+    for (;;) {
+      const unseen = disk.unseenFailures
+      try {
+        return read()
+      } catch (error) {
+        if (!isSystemError(error) || disk.unseenFailures !== unseen - 1) throw error
+      }
+    }
   }
 
   #open(knownGood?: { baseOffset: number; position: number; offset: number }): PartitionLog {

@@ -33,6 +33,12 @@ describe('a log under power failures, I/O errors, full disks and bit rot', () =>
     modelOnce(24_421, counts)
     expect(counts.actions).toBeGreaterThan(0)
   })
+
+  it.each([377_025_793, 377_025_861])('recovers after a reader has met a failed write-back (seed %i)', (seed) => {
+    const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+    partitionOnce(seed, counts)
+    expect([...counts.faults.keys()]).toContain('write-back error')
+  })
 })
 
 /** Runs one story of random actions and faults on a single partition. */

@@ -131,6 +131,11 @@ export class SimulatedDisk implements FileSystem {
     }
   }
 
+  /** The number of files with a failed write-back that no sync has reported yet. */
+  get unseenFailures(): number {
+    return [...this.#root.files()].filter(([, file]) => file.isFailureUnseen).length
+  }
+
   #drop(name: string, file: SimulatedFile, isUnseen: boolean): void {
     file.isFailureUnseen = isUnseen
     this.#count('page dropped', file.failSync(this.#chance, !isUnseen))
