@@ -1,9 +1,11 @@
 // The mirror and its lease belong to the host, so a takeover does not show in them.
 
 import { execFile } from 'node:child_process'
+import { getEventListeners } from 'node:events'
 import { promisify } from 'node:util'
+import { MessagePort } from 'node:worker_threads'
 import { Walrus } from '@walrus-log/actors'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { HostMirror } from '#cluster/shared/host-mirror.js'
 import { until } from '../../../core/test/support/waiting.js'
 import { memoryServer } from '../../../store/test/support/memory-server.js'
@@ -214,6 +216,30 @@ test('during an outage, close rejects in each process that has changed the log, 
   const survivor = await open()
   await expect(owner.close()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
   await (await survivor.topic('orders')).append(1)
+})
+
+test("close rejects in an outage even if the forwarding thread's exit overtakes its last reply", async () => {
+  const host = await mirroredHost()
+  const walrus = await openShared(host.directory, { store: host.impatient })
+  const topic = await walrus.topic('orders', { codec: 'json' })
+  host.isDown = true
+  await topic.append(0)
+  const { postMessage } = MessagePort.prototype
+  let isHeld = false
+  const posts = vi.spyOn(MessagePort.prototype, 'postMessage').mockImplementation(function (
+    this: MessagePort,
+    ...args
+  ) {
+    // A port without listeners keeps its messages.
+    if (Array.isArray(args[0]) && args[0][2] === 'stop') {
+      for (const listener of getEventListeners(this, 'message')) this.off('message', listener as () => void)
+      posts.mockRestore()
+      isHeld = true
+    }
+    postMessage.apply(this, args)
+  })
+  await expect(walrus.close()).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
+  expect(isHeld).toBe(true)
 })
 
 test('close ends a commit that waits for the store', { tags: 'deep' }, async () => {

@@ -1,4 +1,4 @@
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { startThread, type ThreadEnd, type ThreadOptions } from '../../runtime/threads/start-thread.js'
 import type { DestinationPlace } from '../common/options.js'
@@ -11,6 +11,7 @@ const ENTRY = bundleOf(new URL('./forwarding.actor.js', import.meta.url))
 export class ForwardingThread implements WriterThreads {
   readonly control: MessagePort
   readonly ended: Promise<ThreadEnd>
+  readonly undelivered: unknown[] = []
 
   constructor(start: WriterStart<ForwardedPartition>, destination: DestinationPlace) {
     const { port1, port2 } = new MessageChannel()
@@ -29,7 +30,10 @@ export class ForwardingThread implements WriterThreads {
       // The thread could not be started. Treat that as an immediate exit.
       return { reason: 'failed', error: error as Error }
     } finally {
-      this.control.close()
+      const { control } = this
+      for (let left = receiveMessageOnPort(control); left; left = receiveMessageOnPort(control))
+        this.undelivered.push(left.message)
+      control.close()
     }
   }
 

@@ -223,14 +223,18 @@ export class SupervisedWriter<Assignment extends WriterPartition = PartitionAssi
       resume,
       largeBatches: this.#largeBatches.held,
     })
-    threads.control.on('message', (message: AnswerMessage | WriterNotice) => {
+    const receive = (message: AnswerMessage | WriterNotice): void => {
       // Ignore late messages from a dead writer. Its calls were resent, and its replies about producers may be stale.
       if (this.#threads !== threads) return
       if ('type' in message) this.#options.onEvent({ ...message, writer: this.writer })
       else this.#calls.receive(internStrings(message))
-    })
+    }
+    threads.control.on('message', receive)
     threads.control.unref()
-    void threads.ended.then((end) => this.#onEnd(end))
+    void threads.ended.then((end) => {
+      for (const message of threads.undelivered ?? []) receive(message as AnswerMessage | WriterNotice)
+      this.#onEnd(end)
+    })
     return threads
   }
 

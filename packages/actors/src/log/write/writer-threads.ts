@@ -12,6 +12,8 @@ export interface WriterThreads {
   readonly control: MessagePort
   /** Resolves when all the threads have ended. */
   readonly ended: Promise<ThreadEnd>
+  /** The messages in `control` that the exit has overtaken. Required if `stop` can fail, because an unanswered one counts as a success. */
+  readonly undelivered?: readonly unknown[]
   /** Starts a sync thread with this index. Returns false if the thread could not be started. */
   addSyncThread(thread: number): boolean
 }
