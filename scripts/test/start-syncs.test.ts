@@ -17,7 +17,7 @@ it.runIf(process.platform === 'linux')('a restart of the tutorial syncs no parti
   // Two for each of the 24 partitions: its new folder, and the folder above.
   expect(count('first start', 'recoverPartition')).toBeGreaterThan(0)
   expect(count('first start', 'recoverPartition')).toBeLessThanOrEqual(2 * 24)
-  expect(count('after a close', 'recoverPartition')).toBe(0)
+  expect(starts['after a close'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))).toEqual([])
   expect(count('after a kill', 'recoverPartition')).toBeLessThanOrEqual(2 * WRITTEN_PARTITIONS)
   for (const restart of ['after a close', 'after a kill']) {
     expect(count(restart, 'saveHistory')).toBeLessThanOrEqual(2 * HISTORIES_MAX)

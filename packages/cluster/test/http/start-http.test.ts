@@ -100,7 +100,11 @@ test('a request within the size limit is read up to the end of its headers, howe
       socket.write(sent.subarray(at))
       await setImmediate()
       const fits = bytesMax >= head.length
-      expect([String(stream.read()) === head, onOversized.mock.calls.length]).toEqual([fits, fits ? 0 : 1])
+      // Since Node 26, `read()` returns only the first chunk.
+      expect([String(stream.read(stream.readableLength)) === head, onOversized.mock.calls.length]).toEqual([
+        fits,
+        fits ? 0 : 1,
+      ])
     }
   }
 })

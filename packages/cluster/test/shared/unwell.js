@@ -7,8 +7,10 @@ process.on('disconnect', () => process.exit(1))
 const { Walrus } = await import(entry)
 /** @param {import('@walrus-log/actors').WalrusEvent} event */
 const onEvent = (event) => event.type === 'task-failed' && process.send?.({ failed: event.error.message })
-const walrus = await Walrus.open(directory, { shared: true, onEvent })
-const topic = await walrus.topic('t', { codec: 'json' })
+/** @param {Error} error @returns {Promise<never>} */
+const report = (error) => new Promise(() => process.send?.({ outcome: error.message }))
+const walrus = await Walrus.open(directory, { shared: true, onEvent }).catch(report)
+const topic = await walrus.topic('t', { codec: 'json' }).catch(report)
 
 function leak() {
   try {

@@ -26,7 +26,7 @@ function failingOpens() {
 const takeoversOf = ({ events }: { events: { type: string; isThisProcess?: boolean }[] }) =>
   events.filter(({ type }) => type === 'owner-changed')
 
-async function startUnwell(directory: string, { ulimit = '-c 0', installed = ROOT } = {}) {
+async function startUnwell(directory: string, { ulimit = '-c 0', installed = ROOT, opens = /^open$/ } = {}) {
   const entry = pathToFileURL(path.join(installed, 'dist/index.js')).href
   const words = ['-c', `ulimit ${ulimit} && exec "$@"`, 'sh', process.execPath, SCRIPT, directory, entry]
   const child = spawn('sh', words, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
@@ -37,8 +37,9 @@ async function startUnwell(directory: string, { ulimit = '-c 0', installed = ROO
   )
   child.on('exit', () => outcomes.push('it exited'))
   const answer = () => until(() => outcomes.length > 0).then(() => outcomes.shift())
-  expect(await answer()).toBe('open')
-  return { child, failures, run: (command: string) => child.send(command) && answer() }
+  const opening = await answer()
+  expect(opening).toMatch(opens)
+  return { child, failures, isOpen: opening === 'open', run: (command: string) => child.send(command) && answer() }
 }
 
 test.each(['EMFILE', 'EACCES'])('an owner that gets %s makes way, and every append is stored once', async (code) => {
@@ -151,9 +152,10 @@ test('an owner whose release was removed makes way for a process of the next one
   expect((await topic.stats()).scheduled).toBe(1)
 })
 
-// Later versions of Node need less address space, and append.
+// The need for address space depends on the version of Node. Some versions append, and Node 26 cannot start a writer.
 test.runIf(process.platform === 'linux')('appends that are retried for lack of address space report that', async () => {
-  const owner = await startUnwell(temporaryDirectory(), { ulimit: `-v ${16 * 2 ** 20}` })
+  const owner = await startUnwell(temporaryDirectory(), { ulimit: `-v ${16 * 2 ** 20}`, opens: /^open$|ulimit -v/ })
+  if (!owner.isOpen) return
   const reported = until(() => owner.failures.length > 0 || owner.child.signalCode !== null)
   expect(await Promise.race([owner.run('append'), reported.then(() => owner.failures[0])])).toMatch(/^ok$|ulimit -v/)
 })
