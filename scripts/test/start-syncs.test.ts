@@ -17,7 +17,10 @@ it.runIf(process.platform === 'linux')('a restart of the tutorial syncs no parti
   // Two for each of the 24 partitions: its new folder, and the folder above.
   expect(count('first start', 'recoverPartition')).toBeGreaterThan(0)
   expect(count('first start', 'recoverPartition')).toBeLessThanOrEqual(2 * 24)
-  expect(starts['after a close'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))).toEqual([])
+  // A slow first start also trims the topic of staged transactions, which changes that partition.
+  const recovered = starts['after a close'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))
+  expect(recovered.filter(({ file }) => !file.includes('__walrus_staged'))).toEqual([])
+  expect(recovered.length).toBeLessThanOrEqual(3)
   expect(count('after a kill', 'recoverPartition')).toBeLessThanOrEqual(2 * WRITTEN_PARTITIONS)
   for (const restart of ['after a close', 'after a kill']) {
     expect(count(restart, 'saveHistory')).toBeLessThanOrEqual(2 * HISTORIES_MAX)
