@@ -108,7 +108,9 @@ describe('a segment whose header is invalid', () => {
     for (const value of ['a', 'b', 'c']) appendSynced(log, value)
     log.roll()
     log.abandon()
-    return { directory, second: path.join(directory, segmentFileName(FIRST)) }
+    const second = path.join(directory, segmentFileName(FIRST))
+    // The header depends on a random id. If its last byte is 0, zeroing it would leave the header valid.
+    return fs.readFileSync(second)[SEGMENT_HEADER_BYTES - 1] === 0 ? twoSegments() : { directory, second }
   }
 
   it('is removed as a torn creation if the header is truncated or zeroed at any byte', () => {
