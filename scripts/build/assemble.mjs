@@ -8,7 +8,7 @@ const PROGRAM =
   /^(core\/[^/]+\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
 /** The type declarations to ship. The command package has none; kafka, cluster and console ship only those of their public API. */
 const TYPES =
-  /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|decode-types|schema|records\/(coverage|find|filter|jobs|search|search\.scan|shown)|server\/(handler|listen-types))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
+  /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|decode-types|schema|records\/(coverage|find|filter|search|search\.scan|shown)|server\/(handler|listen-types))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
 /** @type {Record<string, string>} */
 const BUNDLES = { core: 'index.bundle.js', actors: 'bundle/index.js' }
 const NAME = /(["'])@walrus-log\/(\w+)(?:\/internal\/([\w./-]+))?\1/g

@@ -202,7 +202,7 @@ it.each([
       files.map((file) => join(app, file)),
       options,
     )
-    // Skip the declaration files, which are slow to check. `npm run types` covers them.
+    // Skip the declaration files, which are slow to check. The next test covers them.
     const sources = compiled.getSourceFiles().filter(({ fileName }) => !fileName.includes('node_modules'))
     expect(sources).toHaveLength(files.length)
     const found = [
@@ -212,6 +212,24 @@ it.each([
     expect(found.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([])
   },
 )
+
+it('the type declarations compile without skipLibCheck, from both ESM and CommonJS', () => {
+  const files = ['all.mts', 'all.cts']
+  for (const file of files) write(file, "export * from 'walrus-log'\n")
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'es2022',
+    lib: ['es2023'],
+    types: ['node'],
+    strict: true,
+    skipLibCheck: false,
+    noEmit: true,
+  }
+  write('all.json', JSON.stringify({ compilerOptions, files }))
+  const tsc = join(root, 'node_modules/typescript/bin/tsc')
+  const { status, stdout } = spawnSync(process.execPath, [tsc, '-p', 'all.json'], { cwd: app, encoding: 'utf8' })
+  expect({ status, stdout }).toEqual({ status: 0, stdout: '' })
+})
 
 it('a packaged example runs after it is copied elsewhere', () => {
   cpSync(join(installed, 'examples/word-count'), join(app, 'word-count'), { recursive: true })

@@ -29,9 +29,8 @@ export type {
   ShownVersion,
   Sighting,
 } from './records/find.js'
-export type { ShownJob } from './records/jobs.js'
 export type { OffsetRange, SearchOptions, SearchResult } from './records/search.js'
-export type { Shown, ShownRecord } from './records/shown.js'
+export type { Shown, ShownJob, ShownRecord } from './records/shown.js'
 export type { ConsoleVerdict, MountOptions } from './server/handler.js'
 export type {
   ConsoleFetchHandler,

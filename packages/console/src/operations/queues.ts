@@ -2,8 +2,8 @@
 
 import type { JobQueue, QueueOptions, QueueStats, Walrus } from '@walrus-log/actors'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import { type ShownJob, showJob } from '../records/jobs.js'
-import { DETAIL_LENGTH } from '../records/shown.js'
+import { showJob } from '../records/jobs.js'
+import { DETAIL_LENGTH, type ShownJob } from '../records/shown.js'
 import * as z from '../schema.js'
 import { flag, operation, optionalWhole, text, whole, wholeUpTo } from './operation.js'
 

@@ -5,9 +5,17 @@ import { checkOptions, REDRIVE_GROUP, shown, WalrusError } from '@walrus-log/cor
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
 import { decoderFor, showDecoded } from './decode.js'
-import { type ShownJob, showJob } from './jobs.js'
+import { showJob } from './jobs.js'
 import { callbackOption, searchTopic, signalOption } from './search.js'
-import { PREVIEW_LENGTH, type Shown, type ShownRecord, scheduleText, showStored, showValue } from './shown.js'
+import {
+  PREVIEW_LENGTH,
+  type Shown,
+  type ShownJob,
+  type ShownRecord,
+  scheduleText,
+  showStored,
+  showValue,
+} from './shown.js'
 
 /** Options of `findKey`. */
 export type FindOptions = {

@@ -1,21 +1,9 @@
 // Converts jobs to plain data for the page and the commands.
 
-import type { JobInfo, JobQueue } from '@walrus-log/actors'
+import type { JobQueue } from '@walrus-log/actors'
 import type { Decode } from '../decode-types.js'
 import { decoderFor, showDecoded } from './decode.js'
-import { PREVIEW_LENGTH, type Shown, showBytes, showStored, showValue } from './shown.js'
-
-/** A job as plain data. Its error is truncated like its values, and a preview has no stack. */
-export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'result'> {
-  /** Null if the job has no input, or its record is damaged. */
-  input: Shown | null
-  /** The last progress, while it runs. A read-only log does not know it. */
-  progress?: Shown | undefined
-  /** The handler's result, if it has returned one. */
-  result?: Shown | null | undefined
-  /** Set if its input, result or error cannot be read from the log. */
-  isDamaged?: true | undefined
-}
+import { PREVIEW_LENGTH, type Shown, type ShownJob, showBytes, showStored, showValue } from './shown.js'
 
 /** `decode` applies only to the input, because a result has another schema. */
 export async function showJob(

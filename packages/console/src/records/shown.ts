@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { types } from 'node:util'
-import type { Codec, DeadLetter, LogRecord, PendingRecord } from '@walrus-log/actors'
+import type { Codec, DeadLetter, JobInfo, LogRecord, PendingRecord } from '@walrus-log/actors'
 import { isError, toUtf8 } from '@walrus-log/core'
 
 /** A key, a value or headers, as text. */
@@ -42,6 +42,18 @@ export interface ShownRecord {
   deadLetter?: DeadLetter
   /** Set if the record is a redriven dead letter. Only the group named here receives it. */
   redriven?: DeadLetter
+}
+
+/** A job as plain data. Its error is truncated like its values, and a preview has no stack. */
+export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'result'> {
+  /** Null if the job has no input, or its record is damaged. */
+  input: Shown | null
+  /** The last progress, while it runs. A read-only log does not know it. */
+  progress?: Shown | undefined
+  /** The handler's result, if it has returned one. */
+  result?: Shown | null | undefined
+  /** Set if its input, result or error cannot be read from the log. */
+  isDamaged?: true | undefined
 }
 
 /** The maximum length of a value in a list, in characters. */
