@@ -43,6 +43,11 @@ export const EACH_RULES = [
     'this.#sinceMs = «nowMs»',
     'Math.max(this.nextMs, 0)',
   ]),
+  guard('commits of 40 ms', 'a backlog catches up with its rate', [
+    'cursor/rate-limit',
+    'this.#hasBacklog = «hasBacklog»',
+    'false',
+  ]),
   limits('aborts the others', 'a stop does not count as a crash', [
     'log/groups/each/each-run',
     '«this.deliveries.stop()»',

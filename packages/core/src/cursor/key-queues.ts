@@ -58,7 +58,7 @@ class Key<Item> {
  * one turn. Pure.
  *
  * Invariants: no key has more calls than its limit; a key that may start a call is queued, unless its record was taken and has not started; a key is
- * forgotten once it has no ready or running record, and its rate allows the next call.
+ * forgotten once it has no ready or running record, and its rate has expired.
  */
 export class KeyQueues<Item> implements ReadyRecords<Item> {
   readonly #limits: KeyLimits
@@ -132,7 +132,7 @@ export class KeyQueues<Item> implements ReadyRecords<Item> {
     const key = this.#keyOf(delivery)
     assert(key.running < key.parallel || !isCall, 'no key has more calls than its limit')
     key.running++
-    if (isCall) key.rate?.started(this.#nowMs)
+    if (isCall) key.rate?.started(this.#nowMs, key.hasWork || delivery.follower?.key === key.name)
     this.#place(key)
   }
 
@@ -180,11 +180,12 @@ export class KeyQueues<Item> implements ReadyRecords<Item> {
     else this.#turns.push(key)
   }
 
-  /** Forgets a key without records, once its rate allows the next call. */
+  /** Forgets a key without records, once its rate has expired. */
   #retire(key: Key<Item>): void {
     if (key.forgetMs !== undefined) return
-    if (key.nextMs <= this.#nowMs) return void this.#keys.delete(key.name)
-    key.forgetMs = key.nextMs
+    const forgetMs = key.rate?.expiresMs ?? Number.NEGATIVE_INFINITY
+    if (forgetMs <= this.#nowMs) return void this.#keys.delete(key.name)
+    key.forgetMs = forgetMs
     this.#idle.push(key)
     if (this.#idle.size <= IDLE_KEYS_MAX) return
     const oldest = this.#takeIdle()

@@ -304,7 +304,7 @@ export class RetryScheduler<Item> {
       ? guard.take(this.#queues, this.running, this.#parallel, this.#started + 1)
       : this.#queues.take()
     if (delivery === undefined) return undefined
-    if (!delivery.isInterrupted) this.#rate?.started(this.#nowMs)
+    if (!delivery.isInterrupted) this.#rate?.started(this.#nowMs, this.#loaded > this.running + 1)
     this.#keys?.started(delivery, !delivery.isInterrupted)
     delivery.number = ++this.#started
     delivery.of.running++

@@ -9,6 +9,7 @@ import {
   SUSPICION_CODES,
 } from '#core/cursor/marks.js'
 import type { Delivery } from '#core/cursor/open-records.js'
+import { RateLimit } from '#core/cursor/rate-limit.js'
 import { type DeliveryRules, RetryScheduler } from '#core/cursor/retry-scheduler.js'
 import { refusal } from '../support/partition.js'
 
@@ -304,5 +305,41 @@ describe('a rate limit', () => {
         Array.from({ length: 251 }, (_none, tick) => 4 * tick),
       ),
     ).toHaveLength(4001)
+  })
+
+  /** Returns the times at which the calls of one key's backlog start, if they can start only once in `roundMs`. */
+  function startsInRounds(rules: Partial<DeliveryRules>, roundMs: number): number[] {
+    const deliveries = new RetryScheduler<number>({ parallel: 4, order: 'none', checkpoint: 'manual', ...rules })
+    deliveries.assign(0, 1, { offset: 0 })
+    for (let offset = 0; offset < 2000; offset++) deliveries.offer(deliveries.of(0), offset, 'key', offset, 1)
+    const starts: number[] = []
+    for (let nowMs = 0; nowMs <= 4000; nowMs += roundMs) {
+      deliveries.wake(nowMs)
+      for (let call = deliveries.start(); call !== undefined; call = deliveries.start()) {
+        starts.push(nowMs)
+        deliveries.handled(call)
+      }
+    }
+    return starts
+  }
+
+  it.each<Partial<DeliveryRules>>([
+    { ratePerSecond: 200 },
+    { ratePerSecond: 200, order: 'key' },
+    { ratePerSecond: 200, parallelPerKey: 1 },
+    { ratePerSecondPerKey: 200 },
+    { ratePerSecondPerKey: 200, order: 'key' },
+  ])('is reached by a backlog with commits of 40 ms and more: %o', (rules) => {
+    for (const roundMs of [40, 80, 250]) expect(startsInRounds(rules, roundMs)).toHaveLength(801)
+    // Longer waits are made up for only in part.
+    expect(startsInRounds(rules, 1000)).toHaveLength(1 + 4 * 51)
+  })
+
+  it('allows no burst after a time in which nothing waited', () => {
+    const rate = new RateLimit(200)
+    rate.started(0, true)
+    rate.started(5, false)
+    rate.started(100, true)
+    expect(rate.nextMs).toBe(105)
   })
 })

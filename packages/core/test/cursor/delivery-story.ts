@@ -13,7 +13,7 @@ import {
 } from '#core/cursor/marks.js'
 import type { Delivery } from '#core/cursor/open-records.js'
 import type { CursorCommit } from '#core/cursor/progress.js'
-import { RATE_SLACK_MS } from '#core/cursor/rate-limit.js'
+import { RATE_BURST_MS } from '#core/cursor/rate-limit.js'
 import { GroupAssignment } from '#core/cursor/rebalance.js'
 import { type DeliveryRules, RetryScheduler } from '#core/cursor/retry-scheduler.js'
 import type { TortureCounts, Trace } from '../simulation/run-seeds.js'
@@ -478,7 +478,7 @@ export class DeliveryStory {
   #checkRate(ratePerSecond: number | undefined, startsMs: number[]): void {
     if (ratePerSecond === undefined) return
     for (const [index, startMs] of startsMs.entries()) {
-      const allowed = ((this.#nowMs - startMs + RATE_SLACK_MS) * ratePerSecond) / 1000
+      const allowed = ((this.#nowMs - startMs + RATE_BURST_MS) * ratePerSecond) / 1000
       assert(startsMs.length - index <= allowed + 1e-3, 'no period has more starts than the rate allows')
     }
     startsMs.push(this.#nowMs)
