@@ -18,7 +18,7 @@ const { values } = readOptions(
     seconds: { type: 'number', default: '60', help: 'how long to keep starting faults' },
     seed: { type: 'number', default: String(randomInt(1, 1e9)), help: 'determines the faults, but not process timing' },
     shared: { type: 'boolean', help: 'run three applications on a shared log instead, without nodes or partitions' },
-    mixed: { type: 'boolean', help: `run some of the processes on ${LAST_RELEASE}, and leave out the queue` },
+    mixed: { type: 'boolean', help: `run some of the processes on ${LAST_RELEASE}` },
     faults: { type: 'string', help: `only these faults, separated by commas: ${FAULT_NAMES.join(', ')}` },
   },
 )

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
-import { buildEarlier, LAST_RELEASE, RELEASES } from './bench/earlier-build.mjs'
+import { BEFORE_QUEUES, buildEarlier, LAST_RELEASE, RELEASES } from './bench/earlier-build.mjs'
 import { chooseSlice } from './choose-slice.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root, runNode } from './prepare.mjs'
@@ -74,14 +74,17 @@ if (values.list) process.exit(0)
 
 const env = { ...process.env }
 
+/** @param {string} variable @param {string} release */
+async function provideBuild(variable, release) {
+  if (git('cat-file', '-e', RELEASES[release]) !== undefined) env[variable] ??= buildEarlier(release)
+  return env[variable] !== undefined
+}
+
 /** Each provides what some files need, and says whether it could. @type {Record<string, () => Promise<boolean>>} */
 const PROVIDERS = {
   'a JVM or Go': async () => (await runNode(join(root, 'scripts/tools/install-kafka-clients.mjs'), [])) === 0,
-  'a build of the last release': async () => {
-    if (git('cat-file', '-e', RELEASES[LAST_RELEASE]) !== undefined)
-      env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
-    return env['WALRUS_EARLIER_BUILD'] !== undefined
-  },
+  'a build of the last release': () => provideBuild('WALRUS_EARLIER_BUILD', LAST_RELEASE),
+  'a build without queues': () => provideBuild('WALRUS_BUILD_BEFORE_QUEUES', BEFORE_QUEUES),
 }
 for (const [need, provide] of Object.entries(PROVIDERS)) {
   const needy = files.filter((file) => needOf(file) === need)

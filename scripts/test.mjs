@@ -1,7 +1,7 @@
 // Installs, builds, and runs one test tier (see test-tiers.mjs) or the given files: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
-import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
+import { BEFORE_QUEUES, buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { commandFile, install, resultsFileOf, runNode } from './prepare.mjs'
 import { timesFileOf } from './test-durations.mjs'
 import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
@@ -22,7 +22,10 @@ if (process.platform !== 'linux' && !hasFiles && tier !== 'quick') {
 await install()
 rmSync(resultsFileOf(tier), { force: true })
 
-if (tier === 'deep') env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
+if (tier === 'deep') {
+  env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
+  env['WALRUS_BUILD_BEFORE_QUEUES'] ??= buildEarlier(BEFORE_QUEUES)
+}
 // Vitest builds the packages (vitest-setup.mjs).
 const status = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })
 if (tier === 'full' && !hasFiles && findSeaweed() === undefined) process.stderr.write(`${SERVER_MISSING}\n`)

@@ -14,9 +14,12 @@ export const RELEASES = {
   '0.4.0': 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab',
   '0.5.0': '30244e9d60e4736ba4481a0ca8726b905a0e0aed',
   '0.6.0': '109e3e535d7127299a1050b0a508e2b35b0a07a3',
+  '0.7.0': 'a1b4c1eb1df3276c7b2418be620dd9685ec32190',
 }
 
 export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
+/** The last release without queues, which a log with queues must keep out. */
+export const BEFORE_QUEUES = '0.6.0'
 
 /** @param {string} earlier a release's version, or a commit */
 const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)

@@ -21,12 +21,13 @@ const KEYS = 2000
 /** The record count for fixed-size workloads, chosen so that they take about a second, as the others do. */
 const RECORDS = place === 'host' ? 300_000 : 100_000
 const SUBSCRIBED = RECORDS / 10
+const BACKLOG = RECORDS / 10
 
 const directory = mkdtempSync(join(tmpdir(), 'walrus-release-'))
 process.on('disconnect', () => process.exit(0))
 process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
 
-/** @typedef {Pick<import('../../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe'>} Log */
+/** @typedef {Pick<import('../../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe' | 'queue'>} Log */
 /** @type {Record<string, () => Promise<number>>} */
 const workloads = {}
 let names = 0
@@ -69,6 +70,27 @@ async function addLogWorkloads(walrus) {
       return RECORDS
     })
   await addEntityWorkloads(walrus)
+  if ('queue' in walrus) await addQueueWorkloads(walrus)
+}
+
+/** @param {Log} walrus */
+async function addQueueWorkloads(walrus) {
+  const echoes = await walrus.queue('echoes')
+  echoes.work((input) => input, { parallel: 100 })
+  const echo = async (/** @type {number} */ client) => echoes.result((await echoes.add(client)).id)
+  for (const clients of [1, 100]) workloads[`job-${clients}`] = () => rateOf(awaited(clients, echo))
+  workloads['backlog'] = async () => {
+    const backlog = await walrus.queue(`backlog-${names++}`)
+    const jobs = Array.from({ length: 1000 }, (_, input) => ({ input }))
+    for (let added = 0; added < BACKLOG; added += jobs.length) await backlog.addAll(jobs)
+    const { id } = await backlog.add(0)
+    return rateOf(async () => {
+      const worker = backlog.work(() => {}, { parallel: 100 })
+      await backlog.result(id)
+      await worker.close()
+      return BACKLOG
+    })
+  }
 }
 
 /** @param {Log} walrus */

@@ -31,7 +31,7 @@ const workload = new Workload(
   walrus,
   await insist(() => openTopics(walrus)),
   await insist(() => openCells(walrus, 1)),
-  earlier !== undefined ? undefined : await insist(() => openJobs(walrus)),
+  await insist(() => openJobs(walrus)),
   {
     ...own,
     recorder: new Recorder(directory, own.life),

@@ -10,7 +10,7 @@ import { nowUs, readCalls } from './history.js'
 import { endOf, openJobs } from './jobs.js'
 import { buildCellChecker } from './porcupine.js'
 import { SharedDeployment } from './shared-deployment.js'
-import { ANSWERS_MIN, judgeHistory, wanted } from './verdict.js'
+import { ANSWERS_MIN, judgeHistory } from './verdict.js'
 import { openCells, openTopics } from './workload.js'
 
 /** @typedef {import('./history.js').History} History */
@@ -29,7 +29,6 @@ export class Judge {
   #directory
   #log
   #deployment
-  #hasJobs
   #ended = new AbortController()
   /** The successful calls of each kind, by seat. @type {Map<number, Record<string, number>>} */
   #answers = new Map()
@@ -52,8 +51,6 @@ export class Judge {
       (error) => this.#onFault(error),
       earlier,
     )
-    // A log with a queue refuses 0.6.0.
-    this.#hasJobs = earlier === undefined
   }
 
   /**
@@ -85,7 +82,7 @@ export class Judge {
     const walrus = await deployment.startLog()
     const topics = await openTopics(walrus)
     const cells = await openCells(walrus, 0)
-    const jobs = this.#hasJobs ? await openJobs(walrus) : undefined
+    const jobs = await openJobs(walrus)
     await deployment.startApplications(({ answered, isFinished }, seat) => {
       if (isFinished) this.#finished++
       if (answered === undefined) return
@@ -95,7 +92,6 @@ export class Judge {
     const heldBytes = await this.#disturb(schedule, seconds)
     await this.#finish()
     await until(async () => {
-      if (jobs === undefined) return undefined
       const { waiting, delayed, running } = await jobs.counts()
       return waiting + delayed + running > 0 ? 'the queue has unfinished jobs' : undefined
     })
@@ -108,7 +104,7 @@ export class Judge {
       ...calls,
       cells: [...calls.cells, ...finalReads],
       final: await readTopics(topics),
-      finalJobs: jobs === undefined ? {} : await readJobs(jobs, calls.jobCalls),
+      finalJobs: await readJobs(jobs, calls.jobCalls),
       disturbances: this.#disturbances,
     }
     const inboxCalls = await countInboxCalls(walrus)
@@ -117,7 +113,7 @@ export class Judge {
     deployment.kill()
     writeFileSync(path.join(this.#directory, 'history.json'), JSON.stringify(history))
     if (lateness !== undefined) this.#log(lateness.message)
-    const lines = await judgeHistory(history, checkCells, this.#directory, this.#hasJobs)
+    const lines = await judgeHistory(history, checkCells, this.#directory)
     if (lateness !== undefined) throw lateness
     const relayed = `${inboxCalls} messages, repeats included, went through the inbox for ${history.cells.length} calls of entities`
     return [...deployment.checkFaults(heldBytes), relayed, ...lines]
@@ -162,7 +158,7 @@ export class Judge {
   /** Fails if an application stays stuck after a fault has ended. */
   async #recover() {
     const { nodes, applications } = this.#deployment
-    const goals = wanted(RECOVERY_ANSWERS, this.#hasJobs).map(([kind, count]) => ({
+    const goals = Object.entries(RECOVERY_ANSWERS).map(([kind, count]) => ({
       kind,
       counts: this.#answersOf(kind).map((before) => before + count),
     }))
@@ -178,7 +174,7 @@ export class Judge {
   /** Lets the clients work until the history is long enough to judge, and then waits for their last calls. */
   async #finish() {
     const { applications } = this.#deployment
-    for (const [kind, least] of wanted(ANSWERS_MIN, this.#hasJobs)) {
+    for (const [kind, least] of Object.entries(ANSWERS_MIN)) {
       const total = () => this.#answersOf(kind).reduce((sum, count) => sum + count)
       const missing = () => (total() < least ? `only ${total()} '${kind}' calls have succeeded` : undefined)
       // A thin history gets no verdict, but it may still show an anomaly.

@@ -15,18 +15,14 @@ export const ANSWERS_MIN = { cell: 200, transaction: 60, kafka: 10, result: 100 
 /** Of the calls of entities, this many must be reads. */
 const READS_MIN = 50
 
-/** The entries for the kinds of call that the workload makes. @param {Record<string, number>} byKind @param {boolean} hasJobs */
-export const wanted = (byKind, hasJobs) => Object.entries(byKind).filter(([kind]) => hasJobs || kind !== 'result')
-
 /**
  * Resolves to a summary of the checks. Rejects if there is an anomaly, or with `NoVerdict`.
  *
  * @param {import('./history.js').History} history
  * @param {import('./porcupine.js').CellChecker} checkCells
  * @param {string} directory receives drawings of the cells that are not linearizable
- * @param {boolean} hasJobs
  */
-export async function judgeHistory(history, checkCells, directory, hasJobs) {
+export async function judgeHistory(history, checkCells, directory) {
   const { Ok, Illegal, Unknown } = await checkCells(history.cells, directory)
   const anomalies = Object.entries({ 'not linearizable': Illegal, ...checkQueue(history), ...checkJobs(history) })
     .filter(([, texts]) => texts.length > 0)
@@ -37,36 +33,33 @@ export async function judgeHistory(history, checkCells, directory, hasJobs) {
   const calls = [...history.cells, ...history.writers, ...history.polls, ...history.jobCalls]
   /** @param {string} kind @param {import('./history.js').Outcome} outcome */
   const count = (kind, outcome) => calls.filter((call) => call.kind === kind && call.outcome === outcome).length
-  for (const [kind, least] of wanted(ANSWERS_MIN, hasJobs))
+  for (const [kind, least] of Object.entries(ANSWERS_MIN))
     if (count(kind, 'ok') < least)
       throw new NoVerdict(`only ${count(kind, 'ok')} calls of the kind '${kind}' succeeded`)
   const reads = history.cells.filter(({ f, outcome, isFinal }) => f === 'read' && outcome === 'ok' && !isFinal).length
   if (reads < READS_MIN) throw new NoVerdict(`only ${reads} reads of entities succeeded`)
-  await requireForgeriesNoticed(history, checkCells, hasJobs)
+  await requireForgeriesNoticed(history, checkCells)
 
   /** @param {string} kind */
   const outcomes = (kind) => `${count(kind, 'ok')} ok, ${count(kind, 'fail')} failed, ${count(kind, 'unknown')} unknown`
   const { final } = history
   const errors = [...new Set(history.cells.flatMap(({ error }) => error ?? []))].join(', ') || 'none'
-  const jobLines = [
-    `adds of jobs (${outcomes('add')}), cancels (${outcomes('cancel')}) and results (${outcomes('result')}): no anomaly`,
-    `${history.runs.length} runs of ${new Set(history.runs.map(({ key }) => key)).size} jobs: a fault of its worker explains each repetition`,
-  ]
   return [
     `calls of entities (${outcomes('cell')}; ${reads} reads; errors: ${errors}): all ${Ok.length} entities are linearizable`,
     `transactions (${outcomes('transaction')}), and Kafka's (${outcomes('kafka')}): no anomaly`,
     `plain appends (${outcomes('send')}) and polls (${outcomes('poll')}): no anomaly`,
     `${final['audit/0'].length + final['audit/1'].length} records through the stage, and ${final['ticks/0'].length} occurrences of the recurring record: each exactly once`,
-    ...(hasJobs ? jobLines : []),
-    `${Object.keys({ ...CELL_FORGERIES, ...QUEUE_FORGERIES, ...(hasJobs && JOB_FORGERIES) }).length} forgeries of this history: each was noticed`,
+    `adds of jobs (${outcomes('add')}), cancels (${outcomes('cancel')}) and results (${outcomes('result')}): no anomaly`,
+    `${history.runs.length} runs of ${new Set(history.runs.map(({ key }) => key)).size} jobs: a fault of its worker explains each repetition`,
+    `${Object.keys({ ...CELL_FORGERIES, ...QUEUE_FORGERIES, ...JOB_FORGERIES }).length} forgeries of this history: each was noticed`,
   ]
 }
 
-/** @param {import('./history.js').History} history @param {import('./porcupine.js').CellChecker} checkCells @param {boolean} hasJobs */
-async function requireForgeriesNoticed(history, checkCells, hasJobs) {
+/** @param {import('./history.js').History} history @param {import('./porcupine.js').CellChecker} checkCells */
+async function requireForgeriesNoticed(history, checkCells) {
   const unnoticed = []
   try {
-    unnoticed.push(...unnoticedInQueue(history), ...(hasJobs ? unnoticedInJobs(history) : []))
+    unnoticed.push(...unnoticedInQueue(history), ...unnoticedInJobs(history))
     for (const [name, forge] of Object.entries(CELL_FORGERIES))
       if ((await checkCells(forge(structuredClone(history.cells)))).Illegal.length === 0) unnoticed.push(name)
   } catch (cause) {

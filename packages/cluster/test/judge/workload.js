@@ -97,7 +97,7 @@ export class Workload {
   /** @type {Promise<void>[]} */
   #clients = []
 
-  /** @param {Walrus} walrus @param {Topics} topics @param {Cells} cells @param {import('./jobs.js').Jobs | undefined} jobs @param {WorkloadOptions} options */
+  /** @param {Walrus} walrus @param {Topics} topics @param {Cells} cells @param {import('./jobs.js').Jobs} jobs @param {WorkloadOptions} options */
   constructor(walrus, topics, cells, jobs, options) {
     this.#walrus = walrus
     this.#topics = topics
@@ -116,7 +116,6 @@ export class Workload {
     )
     this.#clients = [this.#useQueue(), this.#useQueue(), this.#useKafka()]
     for (let at = 0; at < CELL_CLIENTS; at++) this.#clients.push(this.#useCells(CELL_CLIENTS * life + at))
-    if (this.#jobs === undefined) return
     const step = startJobs(this.#jobs, this.#options, () => this.#unique())
     for (let at = 0; at < JOB_CLIENTS; at++) this.#clients.push(this.#useJobs(step))
   }

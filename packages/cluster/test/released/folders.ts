@@ -6,4 +6,5 @@ export const FOLDERS: Record<string, string> = {
   '0.4.0': 'cdc0ea13',
   '0.5.0': '30244e9d',
   '0.6.0': '109e3e53',
+  '0.7.0': 'a1b4c1eb',
 }

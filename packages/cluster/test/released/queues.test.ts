@@ -1,4 +1,4 @@
-// Checks that 0.6.0 and a log with queues keep apart. See upgrade.test.ts for how the last release is built.
+// Checks that 0.6.0 and a log with queues keep apart. `npm run test:deep` builds 0.6.0, and passes its location in an environment variable.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,8 +12,7 @@ import { memoryServer } from '../../../store/test/support/memory-server.js'
 import { kill, openShared } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-const EARLIER = process.env['WALRUS_EARLIER_BUILD']
-const lacksQueues = EARLIER && JSON.parse(readFileSync(`${EARLIER}/package.json`, 'utf8')).version === '0.6.0'
+const EARLIER = process.env['WALRUS_BUILD_BEFORE_QUEUES']
 
 const OPEN = `
   const [entry, directory, options] = process.argv.slice(1)
@@ -33,7 +32,7 @@ async function openWithRelease(directory: string, options: OpenOptions = {}) {
   return { outcome, child, close: () => Promise.all([once(child, 'exit'), child.stdin.end()]) }
 }
 
-describe.runIf(lacksQueues)('0.6.0', () => {
+describe.runIf(EARLIER !== undefined)('0.6.0', () => {
   test('refuses a directory, a backup and a bucket with a queue', async () => {
     const [directory, backup, { store }] = [temporaryDirectory(), temporaryDirectory(), await memoryServer()]
     const walrus = await openLog(directory, { store })

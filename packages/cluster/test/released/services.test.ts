@@ -15,6 +15,7 @@ import { numbers, valuesOf } from '../face/hosts.js'
 import { freePorts, NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { FOLDERS } from './folders.js'
+import { expectQueues, type StoredQueues } from './stored-queues.js'
 
 // `services.tar.gz` contains the data that a service of the release left in three places: on a killed host (`host`), on three killed nodes
 // (`nodes`, with `made-up-secret`), and in a bucket (`objects.json`). `host.json`, `nodes.json` and `bucket.json` contain the id of a
@@ -37,11 +38,15 @@ import { FOLDERS } from './folders.js'
 // | `invoices`    | the output of the stage `billing`, in which orders 3 and 4 failed |
 // | `orders.dead` | a pending dead letter for order 3, and a discarded one for order 4 |
 // | `jobs`        | a pending record with the id `digest:1`, and a recurring one |
+//
+// From 0.7.0 on, they also have `queues`: see stored-queues.ts.
+
 /** The features in use on each release's nodes. Releases before 0.6.0 recorded none, so the nodes must recognize them in the data. */
 const RELEASES: Record<string, string[]> = {
   '0.4.0': ['added-partitions', 'scheduling'],
   '0.5.0': ['added-partitions', 'jobs', 'scheduling', 'transactions'],
   '0.6.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'scheduling', 'transactions'],
+  '0.7.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'queues', 'scheduling', 'transactions'],
 }
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
@@ -68,6 +73,7 @@ const valuesIn = async (walrus: Walrus, name: string) => valuesOf(await walrus.t
 interface Saved {
   id: string
   stages?: { position: string }
+  queues?: StoredQueues
 }
 
 async function expectStages(walrus: Walrus, position: string): Promise<void> {
@@ -90,7 +96,8 @@ async function expectStages(walrus: Walrus, position: string): Promise<void> {
   expect(rest).toEqual(['after the position'])
 }
 
-async function expectService(walrus: Walrus, { id: pendingId, stages }: Saved): Promise<void> {
+async function expectService(walrus: Walrus, { id: pendingId, stages, queues }: Saved): Promise<void> {
+  if (queues !== undefined) await expectQueues(walrus, queues)
   if (stages !== undefined) await expectStages(walrus, stages.position)
   for (const name of SENSORS) expect(await valuesIn(walrus, name), name).toEqual(NUMBERS)
 

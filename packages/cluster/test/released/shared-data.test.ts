@@ -7,6 +7,7 @@ import { numbers, valuesOf } from '../face/hosts.js'
 import { openShared } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { FOLDERS } from './folders.js'
+import { expectQueues } from './stored-queues.js'
 
 // `shared.tar.gz` contains a shared log (`data`) whose two processes were killed. Each of them wrote one round, `a` or `b`, with the keys
 // `key-0` to `key-15`.
@@ -18,7 +19,9 @@ import { FOLDERS } from './folders.js'
 // | `mails.dead` | two letters of the group `picky`: one is pending, and one was redriven with the value `edited` |
 // | `lists`      | an entity for each key, with the events `ROUND told` and `ROUND asked` |
 // | `latest`     | 0 to 399 under three keys, compacted into merged segments |
-const RELEASES = ['0.6.0']
+//
+// From 0.7.0 on, it also has queues: see stored-queues.ts.
+const RELEASES = ['0.6.0', '0.7.0']
 const ROUNDS = ['a', 'b']
 const KEYS = numbers(0, 16).map((number) => `key-${number}`)
 
@@ -56,4 +59,5 @@ test.each(RELEASES)('a shared log resumes from what the killed processes of rele
   const events = ROUNDS.flatMap((round) => [`${round} told`, `${round} asked`])
   for (const key of KEYS) expect(await lists.get(key).ask.with({ timeoutMs: 120_000 }).items(), key).toEqual(events)
   expect((await valuesOf(latest)).slice(-3)).toEqual([397, 398, 399])
+  if (release !== '0.6.0') await expectQueues(walrus, { isRunning: true })
 })

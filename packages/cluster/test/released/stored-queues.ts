@@ -1,0 +1,51 @@
+// From 0.7.0 on, `services.tar.gz` and `shared.tar.gz` contain two queues.
+//
+// | queue     | state |
+// | --------- | ----- |
+// | `reports` | paused, with `concurrencyPerTenant: 1`, and the jobs in `STATES`. The waiting ones have one tenant, and `middle` is from a transaction |
+// | `pings`   | the delayed job `old`, behind 30,000 expired jobs and a checkpoint; in the shared log, also the running job `hangs` |
+
+import type { JobState, Walrus } from '@walrus-log/actors'
+import { expect } from 'vitest'
+
+const STATES: Record<string, JobState> = {
+  done: 'done',
+  failed: 'failed',
+  retrying: 'delayed',
+  delayed: 'delayed',
+  cancelled: 'cancelled',
+  low: 'waiting',
+  middle: 'waiting',
+  high: 'waiting',
+}
+
+export interface StoredQueues {
+  /** Whether a job was running when its process was killed. */
+  isRunning: boolean
+}
+
+export async function expectQueues(walrus: Walrus, { isRunning }: StoredQueues): Promise<void> {
+  const reports = await walrus.queue<string>('reports')
+  for (const [id, state] of Object.entries(STATES)) expect(await reports.get(id), id).toMatchObject({ state })
+  expect(await reports.result('done')).toEqual({ pages: 3 })
+  expect((await reports.get('failed'))?.error).toMatch(/no template/)
+  expect(await reports.get('retrying')).toMatchObject({ attempts: 1 })
+  expect(await reports.get('delayed')).toMatchObject({ dueAt: Date.UTC(2126, 0, 1) })
+  expect(await reports.add('again', { id: 'done' })).toMatchObject({ isNew: false })
+
+  const started: { input: string; running: number }[] = []
+  const worker = reports.work(async (input) => started.push({ input, running: (await reports.counts()).running }), {
+    parallel: 3,
+  })
+  expect(await reports.counts()).toMatchObject({ isPaused: true, waiting: 3, running: 0 })
+  await reports.resume()
+  await reports.result('low')
+  expect(started).toEqual(['high', 'middle', 'low'].map((input) => ({ input, running: 1 })))
+  await worker.close()
+
+  const pings = await walrus.queue<string>('pings')
+  expect(await pings.get('old')).toMatchObject({ input: 'old', state: 'delayed' })
+  const { waiting, running } = await pings.counts()
+  expect(waiting + running).toBe(Number(isRunning))
+  if (isRunning) expect(await new Promise((resolve) => pings.work(resolve))).toBe('hangs')
+}
