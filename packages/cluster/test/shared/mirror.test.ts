@@ -287,6 +287,26 @@ test('a process that the store refuses becomes the owner only if no other does',
   expect(await host.storedValues('orders')).toEqual([0])
 })
 
+test('a process that names another bucket or prefix than the owner, or none, is refused', {
+  tags: 'deep',
+}, async () => {
+  const host = await mirroredHost()
+  const at = (url: string) => ({ store: { ...host.store, url } })
+  const { url } = host.store
+  const owner = await openShared(host.directory, at(url))
+  for (const options of [at(`${url}-2`), at(url.replace('s3://', 's3://other-')), {}])
+    await expect(openShared(host.directory, options)).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      field: 'store',
+      message: expect.stringContaining(`has opened the shared log with the store ${url};`),
+    })
+  const successor = await openShared(host.directory, at(`${url}/`))
+  await owner.close()
+  await (await successor.topic('orders', { codec: 'json' })).append(0)
+  await successor.stored()
+  expect(await host.storedValues('orders')).toEqual([0])
+})
+
 test.each(['without a store', 'with a store', 'with another store'])(
   'a process %s is refused between two owners that differ in that',
   { tags: 'deep' },

@@ -116,10 +116,10 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
     answerAttachedThreads(client, host)
     // Only the main thread connects directly. Another may block while it waits for an acknowledgement, and could then not read it.
     const [state, connect] = await Promise.all([host.join(), isMainThread && loadConnect(module, directory)])
-    requireSameStore(state, given)
-    if (connect) host.connectDirectly(client, connect)
     // This store only reads offloaded segments.
     if (given.store !== undefined) store = await openStore(location)
+    requireSameStore(state, store?.url)
+    if (connect) host.connectDirectly(client, connect)
     host.beginReading(store?.fileSystem ?? given.fileSystem)
     return { client, host, store: store && { ...store, stats: () => opened.stats().store! }, release }
   } catch (error) {
@@ -148,11 +148,11 @@ function requireShareable(root: string, { writers }: FilledLogOptions): string {
   throw refused('the code for shared logs is not installed; use the package walrus-log, which includes it')
 }
 
-/** Otherwise the mirror would start or stop whenever the owner changes. */
-function requireSameStore({ storeUrl, pid }: OwnerState, { store }: FilledLogOptions): void {
-  if ((storeUrl === undefined) === (store === undefined)) return
+/** Otherwise the mirror would start, stop or fail whenever the owner changes. Endpoints may differ, as two can lead to one server. */
+function requireSameStore({ storeUrl, pid }: OwnerState, ownUrl: string | undefined): void {
+  if (storeUrl === ownUrl) return
   const theirs = storeUrl === undefined ? 'without a store' : `with the store ${storeUrl}`
-  const remedy = 'pass the same option store in all processes, and stop them all to add or remove it'
+  const remedy = 'pass the same option store in all processes, and stop them all to change it'
   throw refused(`process ${pid} has opened the shared log ${theirs}; ${remedy}`, 'store')
 }
 
