@@ -48,6 +48,7 @@ const UNLISTED = [
   'copies',
   'destination',
   'inFlight',
+  'isCommand',
   'isGuest',
   'mailbox.bytes',
   'mustExist',

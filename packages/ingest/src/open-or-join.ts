@@ -5,6 +5,6 @@ import { isSharedLock } from '@walrus-log/core'
 export function openOrJoin(dir: string | undefined, { writers, ...options }: OpenOptions): Promise<Walrus> {
   return Walrus.open(dir, { ...options, writers }).catch((error) => {
     if (!isSharedLock(error)) throw error
-    return Walrus.open(dir, { ...options, shared: true, isGuest: true })
+    return Walrus.open(dir, { ...options, shared: true, isGuest: true, isCommand: true })
   })
 }

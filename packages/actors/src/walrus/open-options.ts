@@ -24,6 +24,12 @@ export type OpenOptions = LogOptions & {
    * @internal
    */
   isGuest?: boolean | undefined
+  /**
+   * Joins a shared log only briefly, and so leaves its files to the applications.
+   *
+   * @internal
+   */
+  isCommand?: boolean | undefined
 }
 
 const openOptions = z.later(() =>
@@ -32,6 +38,7 @@ const openOptions = z.later(() =>
     actors: z._default(logActorsOptions(), () => logActorsOptions().parse({})),
     onEvent: z.optional(z.callback<(event: WalrusEvent) => void>()),
     isGuest: z.optional(z.boolean()),
+    isCommand: z.optional(z.boolean()),
   }),
 )
 

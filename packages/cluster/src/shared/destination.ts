@@ -8,7 +8,8 @@ import { machineOf } from './this-machine.js'
 const makeDestination: MakeDestination = (given) => {
   const data = given as SharedLogData
   const { timeoutMs, options, wasMirrored } = data
-  return sharedDestination({ machine: machineOf(data), timeoutMs, durability: options.durability, wasMirrored })
+  const machine = { ...machineOf(data), isCommand: options.isCommand }
+  return sharedDestination({ machine, timeoutMs, durability: options.durability, wasMirrored })
 }
 
 export default makeDestination

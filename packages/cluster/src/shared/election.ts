@@ -22,7 +22,7 @@ const FAILED_MS_MAX = 5000
 /** After a failure, how long a process neither asks nor offers to replace the owner. Each attempt interrupts all processes. */
 const RETRY_OWNING_MS_MIN = 5000
 const RETRY_OWNING_MS_MAX = 300_000
-/** How long a process leaves the files to the one for which the owner makes way. */
+/** How long a process leaves the files to the one for which the owner makes way, and a command leaves them to the applications. */
 const YIELD_MS = 1000
 
 /** Rejects the calls in flight when their connection ends. They may or may not have been carried out. */
@@ -74,12 +74,15 @@ export class Election {
   #mayOwnAtMs = 0
   /** Whether the owner has dropped the last connection without a word, as it does without descriptors. */
   #wasDropped = false
+  /** Whether this process lets the others try first when its owner ends. */
+  #defers: boolean
   #retryOwning: Timer | undefined
   #isClosed = false
   #wake: () => void = () => {}
 
   constructor(options: ElectionOptions) {
     this.#options = options
+    this.#defers = options.machine.isCommand === true
     // Start in a later tick, so that the caller can finish its own construction.
     this.#running = Promise.resolve().then(() => this.#run())
   }
@@ -162,16 +165,21 @@ export class Election {
         this.link = { calls, channel, pid: answer.pid, version: answer.version, key: answer.key, isOwn }
         onChanged()
       }
+      let hasOffered = false
+      const offer = (): void => {
+        hasOffered = this.#canOwn()
+        calls.ask(undefined, 'canOwn', hasOffered).catch(() => {})
+      }
       const receive = (message: unknown): void => {
         if (this.link?.channel !== channel) welcome(message as Welcome)
-        else if ((message as unknown[])[0] === CAN_OWN[0])
-          calls.ask(undefined, 'canOwn', this.#canOwn()).catch(() => {})
+        else if ((message as unknown[])[0] === CAN_OWN[0]) offer()
         else if ((message as unknown[])[0] !== YIELD[0]) calls.receive(message as AnswerMessage)
-        else if (!this.#asksToOwn) this.#mayOwnAtMs = Math.max(this.#mayOwnAtMs, machine.nowMs() + YIELD_MS)
+        else this.#defer()
       }
       channel.listen(receive, () => {
         const wasAccepted = this.link?.channel === channel
         if (wasAccepted) this.link = undefined
+        if (wasAccepted && this.#defers && !hasOffered) this.#defer()
         calls.rejectAll(LOST)
         resolve(wasAccepted)
       })
@@ -184,6 +192,10 @@ export class Election {
       }
       channel.send(greeting satisfies Greeting)
     })
+  }
+
+  #defer(): void {
+    if (!this.#asksToOwn) this.#mayOwnAtMs = Math.max(this.#mayOwnAtMs, this.#options.machine.nowMs() + YIELD_MS)
   }
 
   /** A process that has just failed to open the files must not make a working owner give them up. */
@@ -210,6 +222,7 @@ export class Election {
   /** Ends the pause in which this process leaves the files to the others. */
   stopDeferring(): void {
     this.#mayOwnAtMs = 0
+    this.#defers = false
   }
 
   /** Rejects if this process is the owner, and cannot close the files cleanly. */

@@ -23,6 +23,8 @@ export interface SharedMachine extends Pick<Clock, 'nowMs' | 'dateMs' | 'after' 
   readonly pid: number
   /** Unique among all processes that have ever shared the log. */
   readonly process: string
+  /** Whether this process will soon leave, so that its term as the owner would cost the others a second takeover. */
+  readonly isCommand?: boolean | undefined
   /** Whether this process has the descriptors and the code to open the files. Without it, that is assumed. */
   canOwn?(): boolean
   /** Takes the owner's lock, which the kernel releases when the process ends. Throws `LOCKED`. */

@@ -98,7 +98,10 @@ export class OneHost {
   }
 
   /** Starts a process, which calls `run` once it has opened the log. Without `hasRelay`, its entities use only the inbox, as in 0.6.0. */
-  start(run: (walrus: Walrus, sharer: Sharer) => Promise<void>, { hasRelay = true } = {}): Promise<void> {
+  start(
+    run: (walrus: Walrus, sharer: Sharer) => Promise<void>,
+    { hasRelay = true, isCommand = false } = {},
+  ): Promise<void> {
     const main = new Thread(this.clock, this.#random)
     const sharer = { pid: this.sharers.length + 1, main, events: [] as WalrusEvent[] } as Sharer
     const onEvent = (event: WalrusEvent): void => {
@@ -123,7 +126,7 @@ export class OneHost {
         const thread = new Thread(this.clock, this.#random)
         sharer.forwarder = thread
         if (main.isOver) thread.end()
-        const machine = this.#machineOf(sharer, thread, options)
+        const machine = { ...this.#machineOf(sharer, thread, options), isCommand }
         const destination = sharedDestination({ machine, timeoutMs: TIMEOUT_MS, durability: 'disk', wasMirrored })
         return { machine: thread.machine, post: thread.post, end: thread.end, destination }
       },

@@ -7,6 +7,7 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
+import { actAsLogUser } from '../log/log-user.js'
 import { refuseStore } from '../log/mirrored-log.js'
 import { countFrom } from '../options/option-values.js'
 
@@ -20,6 +21,7 @@ export function addAdopt(cluster: Command, { stdout, stderr }: CommandContext, a
       action(async () => {
         checkName('namespace', namespace)
         refuseStore({ dir, namespace }, 'cluster adopt')
+        actAsLogUser({ dir, namespace })
         const [{ adopt }, { thisMachine }] = await Promise.all([
           import('@walrus-log/cluster/internal/node/membership/adoption.js'),
           import('@walrus-log/cluster/internal/machine.js'),

@@ -1,10 +1,13 @@
 // `walrus backup`: backs up a log or a cluster into a directory.
 
+import { existsSync } from 'node:fs'
 import type { BackupReport } from '@walrus-log/actors'
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
+import { existingLogDirectory, isUrl, logDirectory } from '../log/log-directory.js'
+import { actAsLogUser } from '../log/log-user.js'
 import { locationOf, withLog } from '../log/open-log.js'
 import { count, counted } from '../output/numbers.js'
 import { ProgressReporter, transferShown } from '../output/progress-reporter.js'
@@ -29,6 +32,7 @@ export function addBackup(program: Command, context: CommandContext, action: Com
 
 async function runBackup(target: string, options: BackupCommandOptions, context: CommandContext): Promise<number> {
   const { stdout, stderr } = context
+  actAsBackupUser(target, options)
   const signal = context.interruptible()
   const reporter = new ProgressReporter(stderr)
   const beganMs = performance.now()
@@ -61,6 +65,14 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
   } finally {
     reporter.end()
   }
+}
+
+/** The user who made an earlier backup in the target must be able to make the next one. */
+function actAsBackupUser(target: string, options: CommonOptions): void {
+  const isLocal = options.cluster === undefined
+  const earlier = isLocal ? { ...options, dir: target } : { dir: target }
+  if (!existsSync(logDirectory(earlier))) return
+  actAsLogUser(earlier, ...(isLocal && !isUrl(options.dir) ? [existingLogDirectory(options)] : []))
 }
 
 function reportText(target: string, { topics, partitions, records, copied, kept, bytes }: BackupReport): string {

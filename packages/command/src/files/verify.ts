@@ -1,5 +1,6 @@
 // `walrus verify`: checks a log's files for damage, and repairs them on request.
 
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import {
   type DirectoryLock,
@@ -8,6 +9,7 @@ import {
   isLockHeld,
   isNodeFolder,
   isWalrusError,
+  LOCK_FILE,
   lockDirectory,
   type RepairMode,
   requireWholeBackup,
@@ -20,6 +22,7 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { existingLogDirectory, isUrl } from '../log/log-directory.js'
+import { actAsLogUser } from '../log/log-user.js'
 import { hasStore, refuseStore, withFiles } from '../log/mirrored-log.js'
 import { withLog } from '../log/open-log.js'
 import { count, counted } from '../output/numbers.js'
@@ -63,6 +66,7 @@ async function verify(topics: string[], options: VerifyCommandOptions, context: 
     return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
   }
   const directory = existingLogDirectory(options)
+  if (options.repair !== undefined) actAsLogUser(options)
   const { lock, beside } = takeLock(directory, options.repair !== undefined)
   return check(directory, beside).finally(() => lock?.release())
 }
@@ -124,9 +128,11 @@ const NOT_WRITABLE = ['EACCES', 'EPERM', 'EROFS']
 
 /**
  * Takes the lock to keep writers out. `beside` means that another process is writing, so the log can be checked but not repaired. A
- * read-only directory cannot be locked, and is checked without the lock.
+ * read-only directory cannot be locked, and is checked without the lock. So is one without a lock file, which would belong to this user.
  */
 function takeLock(directory: string, isNeeded: boolean): { lock: DirectoryLock | undefined; beside: boolean } {
+  if (!isNeeded && !existsSync(path.join(directory, LOCK_FILE)))
+    return { lock: undefined, beside: isLockHeld(directory) }
   try {
     return { lock: lockDirectory(directory), beside: false }
   } catch (error) {

@@ -18,6 +18,7 @@ import type { Output } from '../output/output.js'
 import { ProgressReporter } from '../output/progress-reporter.js'
 import { storeReporter } from '../output/store-reporter.js'
 import { existingLogDirectory, isUrl } from './log-directory.js'
+import { actAsLogUser } from './log-user.js'
 import { hasStore, storeOfDirectory } from './mirrored-log.js'
 
 export type OpenLogOptions = Pick<OpenOptions, 'readOnly' | 'onEvent' | 'writers'> & {
@@ -85,6 +86,7 @@ export async function openLog(options: CommonOptions, opening: OpenLogOptions): 
   const { dir, namespace, cluster, credentials } = options
   if (cluster === undefined) {
     if (!isUrl(dir) && !create) existingLogDirectory(options)
+    if (!readOnly) actAsLogUser(options)
     const { Walrus } = await import('@walrus-log/actors')
     // Check that the log exists: a read-only open rejects an empty prefix, whereas a writer would create a log.
     if (isUrl(dir) && !readOnly && !create) await (await Walrus.open(dir, { namespace, readOnly: true })).close()

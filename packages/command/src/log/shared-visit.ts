@@ -4,6 +4,7 @@ import type { Walrus, WalrusEvent } from '@walrus-log/actors'
 import { isDirectoryShared, isLockHeld, lockHolder, unlessAborted } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
+import { actAsLogUser } from './log-user.js'
 import { storeOfDirectory } from './mirrored-log.js'
 
 /** An open page polls every two seconds. */
@@ -11,12 +12,14 @@ const IDLE_MS = 10_000
 /** A frozen owner must not hide what the files can show. */
 const JOIN_WAIT_MS = 5000
 
-/** Whether applications have the log open with `shared`, and this user may join them. */
+/** Whether applications have the log open with `shared`, and this process may join them. If so, it now acts as their user. */
 export function isShared(options: CommonOptions): boolean {
   if (options.cluster !== undefined || isUrl(options.dir)) return false
   const directory = logDirectory(options)
   try {
-    return isLockHeld(directory) && isDirectoryShared(directory)
+    if (!isLockHeld(directory) || !isDirectoryShared(directory)) return false
+    actAsLogUser(options)
+    return true
   } catch {
     return false
   }
@@ -73,7 +76,7 @@ export class SharedVisit {
     try {
       const { Walrus } = await import('@walrus-log/actors')
       const store = await storeOfDirectory(this.#options)
-      return await Walrus.open(dir, { namespace, shared: true, isGuest: true, store, onEvent })
+      return await Walrus.open(dir, { namespace, shared: true, isGuest: true, isCommand: true, store, onEvent })
     } catch {
       return undefined
     }

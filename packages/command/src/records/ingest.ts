@@ -11,6 +11,7 @@ import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
+import { actAsLogUser } from '../log/log-user.js'
 import { hasStore, storeOfDirectory } from '../log/mirrored-log.js'
 import { eventReporter, requireListener, timeoutMsOf } from '../log/open-log.js'
 import { reachLockHolder } from '../log/perform.js'
@@ -110,6 +111,7 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   const { stdout, stderr } = context
   const { json, verbose: _verbose, dir, namespace, cluster, timeout: _timeout, credentials, ...flags } = options
   const { tokenFile: _tokenFile, secretFile: _secretFile, tlsCa: _tlsCa, ...settings } = flags
+  actAsLogUser(options)
   const log =
     cluster === undefined
       ? { dir, namespace, store: await storeOfDirectory(options) }

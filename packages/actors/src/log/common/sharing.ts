@@ -17,7 +17,7 @@ export interface SharedLogData {
   directoryId: string | undefined
   timeoutMs: number
   /** The options with which this process opens the files. They contain no functions. */
-  options: FilledLogOptions
+  options: FilledLogOptions & { isCommand?: boolean | undefined }
   /** The broadcast channel on which the opening thread runs `store.credentials`, if that is a function. */
   credentialsChannel: string | undefined
   /** A word of shared memory that outlives the forwarding thread. That thread sets it to 1 once it has seen the log mirrored. */
