@@ -16,6 +16,7 @@ import {
 import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
+import { copyUnsynced } from '../../../core/test/support/copy-unsynced.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { isClusterHealthy } from './checks.js'
@@ -65,6 +66,21 @@ const findingsOf = (fs: SimulatedDisk, directory: string) =>
   [...verifyLog({ fs, directory, nowMs: 0 })].flatMap(({ partitions }) =>
     partitions.flatMap(({ findings }) => findings),
   )
+
+test('an adopted copy of a backup survives a power loss', () => {
+  for (let seed = 1; seed <= 5; seed++) {
+    const disk = new SimulatedDisk()
+    writeLog(disk)
+    disk.remove(`${LOG}/watermarks`)
+    disk.rename('/data', '/backup')
+    copyUnsynced(disk, '/backup', '/data')
+    adoptOn(disk)
+    disk.losePower(randomOf(seed))
+    expect([...verifyLog({ fs: disk, directory: '/data/node-1', nowMs: 0 })]).toMatchObject([
+      { topic: 'orders', findings: [], partitions: [{ findings: [], records: 19 }] },
+    ])
+  }
+})
 
 test('a power loss at any point of an adoption leaves either the original log or the adopted node, and a rerun finishes the job', () => {
   const original = new SimulatedDisk()

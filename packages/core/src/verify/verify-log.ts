@@ -4,6 +4,7 @@ import { pushAll } from '../arrays.js'
 import { invalidOption } from '../check-options.js'
 import { isWalrusError, systemErrorCode, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
+import { syncIfCopied } from '../log/copied-log.js'
 import { noteLoss } from '../log/history-file.js'
 import { loadRegistry, REGISTRY_FILE } from '../log/producers/producer-registry.js'
 import { unsettle } from '../log/settled-partition.js'
@@ -59,6 +60,7 @@ export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, u
   try {
     // Without this check, a repair could write to an empty mount point, and verification could overlook the missing disk.
     requireKnownPartitions(fs, directory)
+    if (options.repair !== undefined) syncIfCopied(fs, directory)
     // Replay the WAL for all topics, as an open would. A partition whose replay fails keeps its ticket, and is reported below.
     if (options.repair !== undefined) replayWal(fs, directory, options.nowMs)
     const walCheck = new WalCheck(fs)

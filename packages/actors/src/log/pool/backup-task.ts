@@ -14,6 +14,7 @@ import {
   needsClusterBackup,
   nodeFolderOf,
   requireNoNodeFolder,
+  syncIfCopied,
   systemErrorCode,
   WalrusError,
   withCode,
@@ -71,6 +72,8 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
     fs.makeDirectory(target)
     const lock = lockDirectory(target)
     try {
+      // The earlier backup, whose segments this one keeps, may itself be a copy.
+      syncIfCopied(fs, target)
       const run: BackupRun = { fs, target, verify, isStopped: () => Atomics.load(stop, 0) !== 0, onProgress }
       if (isNodeBackup) return { ok: true, report: await backUpNode(request, run) }
       return { ok: true, report: await (task === undefined ? copyFolder(request, run) : runTask(task, run)) }

@@ -27,6 +27,7 @@ import {
   STORE_NOTE,
   segmentBases,
   segmentFileName,
+  syncIfCopied,
   systemErrorCode,
   type TopicConfig,
   type TopicHistory,
@@ -53,7 +54,7 @@ import { FORMER_CURSORS_TOPIC, REPLICAS_DEFAULT } from '../topics.js'
 
 // How a single-host log becomes the first node of a cluster:
 //
-// 1. `adopt` checks the log, and writes its topics' metadata to a file in its folder. The log is still usable on its own.
+// 1. `adopt` syncs and checks the log, and writes its topics' metadata to a file in its folder. The log is still usable on its own.
 // 2. One rename makes that folder the node's. A note file replaces the folder, so that no application opens an empty log there.
 // 3. The node founds its cluster with that metadata. The log's epochs become one lease of an earlier incarnation of the node.
 //    The node recovers it as it would after a restart.
@@ -95,6 +96,7 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
       )
     const lock = machine.lock(source)
     try {
+      syncIfCopied(fs, source)
       finishBackup(machine, source)
       finishStagedBackup(fs, source)
       const warning = warningOf(fs, source, options.partial ? undefined : requireWholeBackup(fs, source))
