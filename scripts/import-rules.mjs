@@ -36,8 +36,8 @@ export const IMPORT_RULES = {
     'log/pool': 'runtime/** log/common',
     'log/commit': 'runtime/** log/{common,lanes}',
     'log/write': 'runtime/** log/{common,lanes,commit}',
-    'log/client': 'runtime/** log/{common,lanes,pool}',
-    'log/forward': 'runtime/** log/{common,lanes,pool,write,client}',
+    'log/client': 'runtime/** log/{common,values,lanes,pool}',
+    'log/forward': 'runtime/** log/{common,values,lanes,pool,write,client}',
     'log/direct': 'runtime/** log/{common,values,lanes,pool,client,forward}',
     'log/append': 'runtime/** log/{common,values,lanes,client}',
     'log/read': 'runtime/** log/{common,values,pool,client}',
@@ -54,7 +54,7 @@ export const IMPORT_RULES = {
     'log/host/attach': 'runtime/** log/{common,pool,client,host}',
     'log/host/store': 'runtime/** log/{common,client,groups/coordinator} plugin:store',
     'log/host/services':
-      'runtime/** log/{common,values,lanes,pool,client,append,transaction,groups/coordinator,schedule,queue/service,raw}',
+      'runtime/** log/{common,values,lanes,pool,client,forward,append,transaction,groups/coordinator,schedule,queue/service,raw,host/attach}',
     'log/host/writable':
       'runtime/** log/{common,lanes,pool,write,client,maintenance,groups/coordinator,host} log/host/{stats,store,services}',
     'log/host/read-only':

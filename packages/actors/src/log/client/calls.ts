@@ -1,7 +1,7 @@
 import type { History, TopicConfig, TopicRequest } from '@walrus-log/core'
 import type { SentClusterState } from '../common/cluster-state.js'
 import type { RelayedRequest } from '../common/queue.js'
-import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../common/schedule.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest, ScheduleTarget } from '../common/schedule.js'
 import type { TransactionReply, TransactionRequest } from '../common/transactions.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
@@ -152,6 +152,8 @@ export interface StoreCalls {
 export interface LocalCalls extends WritableCalls, StoreCalls {
   /** See `KafkaListenerCalls`. */
   kafkaGroups(request: KafkaGroupRequest): Promise<unknown>
+  /** Called by another thread that opens a queue. Resolves to whether the queues now have a thread of their own, which knows this one. */
+  moveQueues(target: ScheduleTarget): Promise<boolean>
 }
 
 /** The further calls of a host that forwards to a cluster, or to the owner of a shared log. */

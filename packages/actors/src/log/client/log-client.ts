@@ -26,6 +26,7 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
 import { closedError, readOnlyError } from '../common/errors.js'
 import { type Machine, thisMachine } from '../common/machine.js'
+import type { RelayedRequest } from '../common/queue.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import type { OnRefused } from '../lanes/batches-in-flight.js'
 import { InlineTurns } from '../lanes/inline-turns.js'
@@ -46,6 +47,15 @@ export interface OpenProducer {
   leave(): void
   /** Rejects all pending records with this outcome. */
   abandon(outcome: number): void
+}
+
+/** Carries a thread's requests to the queues, so that they do not pass through the host's thread. */
+export interface QueueRoute {
+  queue(request: RelayedRequest): Promise<unknown>
+  /** Whether all requests have been answered. */
+  readonly isIdle: boolean
+  /** Resolves once `isIdle`. */
+  idle(): Promise<void>
 }
 
 /**
@@ -72,6 +82,8 @@ export class LogClient {
   readonly inline: InlineTurns | undefined
   /** Set by `RelayPort` at its first use. */
   relayPort: { close(): void } | undefined
+  /** Set when an attached thread opens a queue. */
+  queueRoute: QueueRoute | undefined
   #isClosed = false
   #isClosing = false
   #isShuttingDown = false

@@ -1,17 +1,22 @@
-import { type AnswerMessage, type CallMessage, Calls } from '@walrus-log/core'
-import { ring } from '../../runtime/lanes/doorbell.js'
+import { type AnswerMessage, type CallMessage, Calls, encodeError, WalrusError } from '@walrus-log/core'
+import { ring, type Waiter } from '../../runtime/lanes/doorbell.js'
 import {
   CLIENT_LIFE_AT,
   CLIENT_RELAY_AT,
   clientAt,
   HEADER_RELAY_SIGNAL_AT,
   WRITER_DOORBELL_AT,
+  WRITER_FAILED_AT,
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { DistantPartition } from '../common/destination.js'
+import { closedError } from '../common/errors.js'
 import type { ThreadChannel } from '../common/machine.js'
+import type { RelayedRequest } from '../common/queue.js'
 import { RELAY_RESET, type RelayCalls, type RelayReply, type RelayRequest, relayChannelName } from '../common/relay.js'
-import type { LogClient } from './log-client.js'
+import { pack, unpack } from '../values/msgpack.js'
+import type { LogClient, QueueRoute } from './log-client.js'
+import { ringClients } from './ring-clients.js'
 import { shortcutOf } from './shortcut.js'
 
 /** A forwarded log has only one writer. */
@@ -19,14 +24,17 @@ const FORWARDER = 0
 
 /**
  * One thread's way to the relays: its direct connection if it has one, and otherwise a channel to the forwarding thread's `RelayHub`. Neither
- * passes through another thread of the application, so a blocked main thread stalls no shard in a worker.
+ * passes through another thread of the application, so a blocked main thread stalls no shard in a worker. The channel also carries the requests
+ * of queues. On a plain log, it leads to the queues' thread.
  */
-export class RelayPort {
+export class RelayPort implements QueueRoute {
   readonly #client: LogClient
   readonly #calls = new Calls<RelayCalls>((_to, call) => this.#post(call))
   #channel: ThreadChannel | undefined
   /** Holds the calls until the hub listens. */
   #early: CallMessage[] | undefined = []
+  #queueCalls = 0
+  readonly #onIdle: (() => void)[] = []
 
   private constructor(client: LogClient) {
     this.#client = client
@@ -34,7 +42,11 @@ export class RelayPort {
 
   /** Returns undefined if the log has no relay. */
   static of(client: LogClient): RelayPort | undefined {
-    if (!client.isForwarded || client.machine.openChannel === undefined) return undefined
+    return client.isForwarded && client.machine.openChannel !== undefined ? RelayPort.forQueues(client) : undefined
+  }
+
+  /** Calls wait until a hub listens, so a plain log must have started its queues' thread. */
+  static forQueues(client: LogClient): RelayPort {
     client.relayPort ??= new RelayPort(client)
     return client.relayPort as RelayPort
   }
@@ -49,6 +61,48 @@ export class RelayPort {
     )
   }
 
+  /** Keeps the process alive. If the other thread is restarted, the request is repeated. */
+  async queue(request: RelayedRequest): Promise<unknown> {
+    const { doorbell } = this.#client
+    if (doorbell.isClosed) throw closedError()
+    const answer = this.#calls.ask(undefined, 'queue', new Uint8Array(pack(request, 'request')))
+    this.#queueCalls++
+    doorbell.add(this.#waiter)
+    try {
+      return unpack(await answer)
+    } finally {
+      if (--this.#queueCalls === 0) {
+        // This poll removes the waiter.
+        doorbell.add(this.#waiter)
+        for (const resolve of this.#onIdle.splice(0)) resolve()
+      }
+    }
+  }
+
+  get isIdle(): boolean {
+    return this.#queueCalls === 0
+  }
+
+  async idle(): Promise<void> {
+    if (!this.isIdle) await new Promise<void>((resolve) => this.#onIdle.push(resolve))
+  }
+
+  /** Fails the requests of queues once no thread will answer them. */
+  readonly #waiter: Waiter = {
+    poll: () => {
+      const { memory, doorbell, isForwarded } = this.#client
+      if (memory.isClosed || doorbell.isClosed) this.#failQueueCalls(closedError())
+      else if (isForwarded && Atomics.load(memory.words, writerAt(FORWARDER) + WRITER_FAILED_AT) === 1)
+        this.#failQueueCalls(forwarderFailedError())
+      return !this.isIdle
+    },
+  }
+
+  #failQueueCalls(error: Error): void {
+    for (const [, id, name] of this.#calls.open)
+      if (name === 'queue') this.#calls.receive(['failure', id, encodeError(error)])
+  }
+
   #post(call: CallMessage): void {
     this.#channel ??= this.#connect()
     if (this.#early === undefined) this.#channel.post(call)
@@ -56,13 +110,14 @@ export class RelayPort {
   }
 
   #connect(): ThreadChannel {
-    const { memory, client, machine } = this.#client
+    const { memory, client, machine, isForwarded } = this.#client
     const { words } = memory
     const life = words[clientAt(client) + CLIENT_LIFE_AT]
     const channel = machine.openChannel!(relayChannelName(memory.token, client, life), this.#receive)
     Atomics.store(words, clientAt(client) + CLIENT_RELAY_AT, life)
     Atomics.add(words, HEADER_RELAY_SIGNAL_AT, 1)
-    ring(words, writerAt(FORWARDER) + WRITER_DOORBELL_AT)
+    if (isForwarded) ring(words, writerAt(FORWARDER) + WRITER_DOORBELL_AT)
+    else ringClients(memory)
     return channel
   }
 
@@ -70,16 +125,19 @@ export class RelayPort {
     if (message !== RELAY_RESET) return this.#calls.receive(message as AnswerMessage)
     const early = this.#early
     this.#early = undefined
-    if (early === undefined) this.#endCalls()
-    else for (const call of early) this.#post(call)
+    if (early === undefined) this.#endSessions()
+    for (const call of early ?? this.#calls.open) this.#post(call)
   }
 
-  #endCalls(): void {
-    for (const [, id] of this.#calls.open) this.#calls.receive(['answer', id, null])
+  #endSessions(): void {
+    for (const [, id, name] of this.#calls.open) if (name === 'relay') this.#calls.receive(['answer', id, null])
   }
 
   close(): void {
     this.#channel?.close()
-    this.#endCalls()
+    this.#endSessions()
   }
 }
+
+const forwarderFailedError = (): WalrusError =>
+  new WalrusError('WRITER_FAILED', 'the forwarding thread has died too often to be restarted; close and reopen the log')

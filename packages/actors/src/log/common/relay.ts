@@ -29,9 +29,11 @@ export type RelayRequest =
  */
 export type RelayReply = [sequence: number, parcels: Parcel[], epoch: number, answersEnd: number] | null
 
-/** The calls from a thread to its forwarding thread. */
+/** The calls from a thread to its forwarding thread. The queues' thread of a plain log answers `queue` too. */
 export interface RelayCalls {
   relay(topic: string, createdMs: number, partition: number, request: RelayRequest): RelayReply
+  /** A `RelayedRequest` and its answer, in msgpack, because a view would be cloned with all of its buffer. */
+  queue(request: Uint8Array): Uint8Array
 }
 
 /** Tells a thread that a forwarding thread has begun or ceased to listen. Its calls in flight will not be answered. */

@@ -130,7 +130,10 @@ export class ForwardingLoop {
     this.#denials = new SharedDenials(memory)
     this.#blocked = new BlockedThreads(memory.words, machine)
     this.#workers = new WorkerRelay(memory.words, machine, (request) => options.destination.queue(request))
-    this.#hub = new RelayHub(memory, machine, options.destination)
+    this.#hub = new RelayHub(memory, machine, {
+      relay: (partition, request) => options.destination.relay?.(partition, request) ?? Promise.resolve(null),
+      queue: (request) => this.#workers.handle(request),
+    })
     this.#ready = new ReadyBits(memory, writer)
     this.#attention = new SlotBits(memory.words, at + WRITER_ATTENTION_AT)
     this.#bell = new EventedDoorbell(memory.words, at + WRITER_DOORBELL_AT, machine.waitWhile)

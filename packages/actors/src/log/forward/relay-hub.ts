@@ -1,7 +1,9 @@
-import { type CallMessage, encodeError, systemErrorCode } from '@walrus-log/core'
+import { type AnswerMessage, answerCall, type CallMessage, encodeError, systemErrorCode } from '@walrus-log/core'
 import {
   CLIENT_LIFE_AT,
+  CLIENT_OPEN,
   CLIENT_RELAY_AT,
+  CLIENT_STATE_AT,
   CLIENTS_MAX,
   clientAt,
   HEADER_RELAY_SIGNAL_AT,
@@ -9,24 +11,30 @@ import {
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { Destination } from '../common/destination.js'
 import type { Machine, ThreadChannel } from '../common/machine.js'
+import type { RelayedRequest } from '../common/queue.js'
 import { RELAY_RESET, type RelayCalls, type RelayReply, relayChannelName } from '../common/relay.js'
+import { pack, unpack } from '../values/msgpack.js'
+
+interface HubTargets extends Pick<Destination, 'relay'> {
+  queue(request: RelayedRequest): Promise<unknown>
+}
 
 /**
- * The forwarding thread's end of each `RelayPort`. It passes requests to the destination, and keeps no state of its own. A thread gets mail only
- * in a reply, so nothing piles up for one that is blocked.
+ * The other end of each `RelayPort`, in the forwarding thread or the queues' thread. It only passes requests on. A thread gets mail only in a
+ * reply, so nothing piles up for one that is blocked.
  */
 export class RelayHub {
   readonly #memory: SharedMemory
   readonly #machine: Machine
-  readonly #destination: Destination
+  readonly #targets: HubTargets
   /** By client. */
   readonly #channels = new Map<number, { life: number; channel: ThreadChannel }>()
   #signalSeen = 0
 
-  constructor(memory: SharedMemory, machine: Machine, destination: Destination) {
+  constructor(memory: SharedMemory, machine: Machine, targets: HubTargets) {
     this.#memory = memory
     this.#machine = machine
-    this.#destination = destination
+    this.#targets = targets
   }
 
   /** Call when the doorbell rings. Listens to the threads that have asked for it. */
@@ -45,24 +53,45 @@ export class RelayHub {
   }
 
   #listen(client: number, life: number): void {
-    const channel = this.#machine.openChannel!(relayChannelName(this.#memory.token, client, life), (call) => {
-      const [, id, , args] = call as CallMessage
-      const [topic, createdMs, partition, request] = args as Parameters<RelayCalls['relay']>
-      const answer = (reply: RelayReply): void => {
-        // A view would be cloned with all of its buffer.
-        for (const parcel of reply?.[1] ?? []) parcel[1] &&= ownBytes(parcel[1])
-        if (this.#channels.get(client)?.channel === channel) channel.post(['answer', id, reply])
-      }
-      // A forbidden request did nothing, which its sender must know. Other failures only end the session, and the inbox reports what is wrong.
-      const fail = (error: unknown): void => {
-        if (systemErrorCode(error) !== 'FORBIDDEN') answer(null)
-        else if (this.#channels.get(client)?.channel === channel) channel.post(['failure', id, encodeError(error)])
-      }
-      const reply = this.#destination.relay?.({ topic, createdMs, partition }, request) ?? Promise.resolve(null)
-      reply.then(answer, fail)
+    const { words, token } = this.#memory
+    /** A call that was sent just before the reset arrives twice. */
+    const running = new Set<number>()
+    const post = (answer: AnswerMessage): void => {
+      running.delete(answer[1])
+      if (this.#channels.get(client)?.channel === channel) channel.post(answer)
+    }
+    const channel = this.#machine.openChannel!(relayChannelName(token, client, life), (message) => {
+      const call = message as CallMessage
+      const [, id, name] = call
+      if (name === 'relay') return this.#relay(call, post)
+      // The host may have reported the thread's end already, so a worker that began now would never leave.
+      const at = clientAt(client)
+      const hasEnded = Atomics.load(words, at + CLIENT_STATE_AT) !== CLIENT_OPEN || words[at + CLIENT_LIFE_AT] !== life
+      if (hasEnded || running.has(id)) return
+      running.add(id)
+      answerCall(this.#queues, call, post)
     })
     this.#channels.set(client, { life, channel })
     channel.post(RELAY_RESET)
+  }
+
+  readonly #queues = {
+    queue: async (request: Uint8Array): Promise<Uint8Array> =>
+      new Uint8Array(pack(await this.#targets.queue(unpack(request) as RelayedRequest), 'answer')),
+  }
+
+  #relay([, id, , args]: CallMessage, post: (answer: AnswerMessage) => void): void {
+    const [topic, createdMs, partition, request] = args as Parameters<RelayCalls['relay']>
+    const answer = (reply: RelayReply): void => {
+      // A view would be cloned with all of its buffer.
+      for (const parcel of reply?.[1] ?? []) parcel[1] &&= ownBytes(parcel[1])
+      post(['answer', id, reply])
+    }
+    // A forbidden request did nothing, which its sender must know. Other failures only end the session, and the inbox reports what is wrong.
+    const fail = (error: unknown): void =>
+      systemErrorCode(error) === 'FORBIDDEN' ? post(['failure', id, encodeError(error)]) : answer(null)
+    const reply = this.#targets.relay?.({ topic, createdMs, partition }, request) ?? Promise.resolve(null)
+    reply.then(answer, fail)
   }
 
   #drop(client: number): void {

@@ -114,6 +114,7 @@ export class JobQueue<In = unknown, Out = unknown> {
         ? known
         : await openTopic({ ...created, durability, owner: 'queue', signal })
     const queue = new JobQueue<In, Out>(topic)
+    await unlessAborted(signal, queue.#service.bypass(topic.parts.access.groups.place))
     const settings = Object.entries(given).filter(([, value]) => value !== undefined)
     const stored = settings.length === 0 ? undefined : await queue.#ask({ op: 'settings' }, { signal })
     if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value))

@@ -1,9 +1,12 @@
+import { threadId } from 'node:worker_threads'
 import { randomId, systemErrorCode, unlessAborted } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
+import type { HostPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage, pauseForStore } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
+import { RelayPort } from '../client/relay-port.js'
 import { type QueueAnswer, type QueueOp, type QueueOperation, REQUEST_JOBS_MAX, type SentJob } from '../common/queue.js'
 import type { OpenConsumer } from '../groups/group-client.js'
 
@@ -33,6 +36,15 @@ export class QueueClient {
     this.place = place
     this.#consumers = consumers
     this.#caller = randomId(client.machine)
+  }
+
+  /** Call it before the first request. From then on, this thread can use the queue while the host's thread is blocked. */
+  async bypass(host: HostPlace): Promise<void> {
+    const { client } = this
+    if (host.thread === threadId || client.isReadOnly) return
+    const { name: topic, createdMs } = this.place.config
+    if (client.isForwarded || (await client.localControl.moveQueues({ topic, createdMs })))
+      client.queueRoute = RelayPort.forQueues(client)
   }
 
   /** Adds the topic to `operation` itself. */

@@ -14,6 +14,7 @@ import { CONTROL_RING_BYTES, callHost } from '../../../runtime/messages/control-
 import type { ControlCalls, ForwardedCalls, LocalCalls } from '../../client/calls.js'
 import { claimClient, LogClient, openClient } from '../../client/log-client.js'
 import { closedError } from '../../common/errors.js'
+import type { RelayedRequest } from '../../common/queue.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
 import type { AheadRequest, FillRequest } from '../../pool/tasks.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
@@ -63,16 +64,17 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
   const calls: ControlCalls = Object.assign(Object.create(control.calls), {
     fill: (request: FillRequest) => read((pool) => pool.fill(request)),
     ahead: (request: AheadRequest) => read((pool) => pool.ahead(request)),
+    queue: (request: RelayedRequest) => (client.queueRoute ?? control.calls).queue(request),
   })
-  const client = new LogClient(memory, number, calls)
+  const client: LogClient = new LogClient(memory, number, calls)
   openClient(memory, number)
   Atomics.add(words, HEADER_ATTACH_SIGNAL_AT, 1)
   ring(words, clientAt(HOST_CLIENT) + CLIENT_DOORBELL_AT)
   const connection: HostConnection = {
-    isIdle: control.isIdle,
+    isIdle: () => control.isIdle() && client.queueRoute?.isIdle !== false,
     close: async () => {
       isClosing = true
-      await Promise.all([control.close(), pool?.close()])
+      await Promise.all([control.close(), pool?.close(), client.queueRoute?.idle()])
     },
     leave: () => memory.chunks.give(ringsAt, 2 * CONTROL_RING_BYTES),
   }

@@ -38,6 +38,7 @@ import type {
 import type { GroupChange, JoinRequest, Membership, Release } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
+import { ringClients } from '../../client/ring-clients.js'
 import type { OpenedTopic, PartitionEnds } from '../../common/destination.js'
 import { closedError, deletedTopicError } from '../../common/errors.js'
 import type { CursorEvent, LogEvent } from '../../common/events.js'
@@ -129,6 +130,8 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
       machine,
       onEvent: (event) => {
         if (event.type === 'writer-ended') this.onForwarderEnded()
+        // Other threads may wait for it on their own channels.
+        if (event.type === 'writer-failed') ringClients(memory)
         this.#onEvent(event)
       },
     })

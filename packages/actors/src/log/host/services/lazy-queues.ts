@@ -1,16 +1,23 @@
 // The queues of a single-host log, as its host sees them. Their code is loaded with the first request.
+//
+// A plain log runs the services in the host's thread, where a request costs no wake-up, until another thread opens a queue or a worker has a
+// `timeoutMs`. Then they move to a thread of their own for good, so that they keep running while the host's is blocked.
 
-import { CURSOR_TOPIC, isWalrusError, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import { CURSOR_TOPIC, systemErrorCode, type TopicConfig, type TopicRequest } from '@walrus-log/core'
 import { loadLater } from '../../../runtime/load-part.js'
 import { closedError, storeFencedError } from '../../common/errors.js'
 import type { FilledLogOptions } from '../../common/options.js'
 import type { RelayedRequest } from '../../common/queue.js'
+import type { ScheduleTarget } from '../../common/schedule.js'
 import type { OpenStore } from '../../common/store.js'
 import { requireNoStoreSettings } from '../../common/store-options.js'
 import type { GroupService } from '../../groups/coordinator/group-service.js'
-import type { HostQueues } from './host-queues.js'
-import type { HostServices } from './host-services.js'
+import type { HostQueues, QueueHosting } from './host-queues.js'
+import { type HostServices, openTarget, warner } from './host-services.js'
 import { usesQueues } from './queue-feature.js'
+import type { QueueThread } from './queue-thread.js'
+
+type Queues = HostQueues | QueueThread
 
 interface QueueHost {
   readonly fileSystem: string | undefined
@@ -23,8 +30,10 @@ export class LazyQueues {
   readonly #host: QueueHost
   readonly #services: HostServices
   readonly #owned: FilledLogOptions['owned']
+  readonly #hosting: QueueHosting
   /** Requests wait for this in order. */
-  #loaded: Promise<HostQueues> | undefined
+  #loaded: Promise<Queues> | undefined
+  #moving: Promise<QueueThread> | undefined
   #isGranting = true
   #isClosed = false
 
@@ -32,6 +41,14 @@ export class LazyQueues {
     this.#host = host
     this.#services = services
     this.#owned = owned
+    this.#hosting = {
+      client: services.client,
+      fileSystem: host.fileSystem,
+      open: (target) => openTarget(services, target),
+      trim: services.trim,
+      onFailed: warner('WALRUS_QUEUE_FAILED', services),
+      isAlive: owned?.isAlive,
+    }
   }
 
   /** Call it before a queue is created, outside a change. */
@@ -50,45 +67,94 @@ export class LazyQueues {
     const { memory } = this.#services.client
     if (request.op !== 'leave' && memory.isFenced) throw storeFencedError()
     if (this.#isClosed) throw closedError()
-    this.#loaded ??= this.#load().catch((error) => {
-      this.#loaded = undefined
-      throw error
-    })
+    // Only another thread can notice that a handler blocks this one.
+    if (request.op === 'attend' && 'timeoutMs' in request && request.timeoutMs !== undefined && this.#canMove)
+      this.#move().catch((error) => this.#hosting.onFailed("the queues' thread", error))
+    const loaded = this.#loaded ?? this.#setLoaded(this.#load())
     try {
-      return await (await this.#loaded).handle(request, process)
+      return await (await loaded).handle(request, process)
     } catch (error) {
-      // Fencing closes the services.
-      throw isWalrusError(error) && error.code === 'CLOSED' && memory.isFenced ? storeFencedError() : error
+      // Fencing closes the services, and so does a move.
+      if (systemErrorCode(error) !== 'CLOSED') throw error
+      if (memory.isFenced) throw storeFencedError()
+      if (this.#loaded === loaded) throw error
+      return this.handle(request, process)
     }
   }
 
   async #load(): Promise<HostQueues> {
     const { HostQueues } = await loadLater(() => import('./host-queues.js'))
-    const queues = await HostQueues.open(this.#services, this.#host.fileSystem, this.#owned?.isAlive)
-    if (!this.#isGranting) queues.services.stopGranting()
+    const queues = await HostQueues.open(this.#hosting)
+    if (!this.#isGranting) queues.stopGranting()
     return queues
   }
 
-  #ifLoaded(action: (queues: HostQueues) => unknown): Promise<unknown> | undefined {
-    return this.#loaded?.then(action, () => {})
+  /** After a failure, the next request tries again. */
+  #setLoaded(loaded: Promise<Queues>): Promise<Queues> {
+    this.#loaded = loaded
+    loaded.catch(() => {
+      if (this.#loaded === loaded) this.#loaded = undefined
+    })
+    return loaded
+  }
+
+  /** With inline writers, a thread would not help: it could write nothing while the host's is blocked. */
+  get #canMove(): boolean {
+    return this.#services.client.inline === undefined
+  }
+
+  /** See `LocalCalls.moveQueues`. */
+  async move(target: ScheduleTarget): Promise<boolean> {
+    if (!this.#canMove) return false
+    if (this.#isClosed) throw closedError()
+    const thread = await this.#move()
+    await thread.prepare(await this.#hosting.open(target))
+    return true
+  }
+
+  #move(): Promise<QueueThread> {
+    if (this.#moving !== undefined) return this.#moving
+    const here = this.#ifLoaded((queues) => queues as HostQueues)
+    // The services stay here until the thread runs, because it may fail to start.
+    this.#moving = this.#startThread().then(async (thread) => thread.takeOver((await (await here)?.handOver()) ?? []))
+    const stay = async (): Promise<Queues> => {
+      this.#moving = undefined
+      return (await here) ?? this.#load()
+    }
+    this.#setLoaded(this.#moving.catch(stay))
+    return this.#moving
+  }
+
+  async #startThread(): Promise<QueueThread> {
+    const { QueueThread } = await loadLater(() => import('./queue-thread.js'))
+    const { client, directory } = this.#services
+    const { fileSystem, groups } = this.#host
+    const log = { directory, isReadOnly: false, fileSystem, buffers: client.memory.buffers, host: groups.place }
+    const thread = await QueueThread.start(this.#hosting, { kind: 'walrus-handle', ...log })
+    if (!this.#isGranting) thread.stopGranting()
+    return thread
+  }
+
+  #ifLoaded<Result>(action: (queues: Queues) => Result | Promise<Result>): Promise<Result | undefined> | undefined {
+    return this.#loaded?.then(action, () => undefined)
   }
 
   threadEnded(client: number): void {
-    if (this.#owned === undefined) void this.#ifLoaded((queues) => queues.handle({ op: 'ended', client }, undefined))
+    void this.#ifLoaded((queues) => queues.threadEnded(client))
   }
 
+  /** For a shared log, whose services never move. */
   processEnded(process: number): void {
-    void this.#ifLoaded(({ services }) => services.endProcess(process))
+    void this.#ifLoaded((queues) => (queues as HostQueues).services.endProcess(process))
   }
 
-  /** Ends the services, or idle workers would wait for ever. */
   onFenced(): void {
-    void this.#ifLoaded(({ services }) => services.close())
+    void this.#ifLoaded((queues) => queues.onFenced())
   }
 
   beginClosing(): void {
     this.#isGranting = false
-    void this.#ifLoaded(({ services }) => services.stopGranting())
+    void this.#ifLoaded((queues) => queues.stopGranting())
   }
 
   /** Returns undefined if there is nothing to wait for. */

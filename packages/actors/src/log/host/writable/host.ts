@@ -8,7 +8,7 @@ import type { TopicPlace } from '../../client/place.js'
 import type { CursorEvent } from '../../common/events.js'
 import type { RelayedRequest } from '../../common/queue.js'
 import { measureQueues } from '../../common/queue-stats.js'
-import type { PendingQuery, ScheduleReply, ScheduleRequest } from '../../common/schedule.js'
+import type { PendingQuery, ScheduleReply, ScheduleRequest, ScheduleTarget } from '../../common/schedule.js'
 import type { InspectedLog } from '../../common/stats.js'
 import type { OpenStore } from '../../common/store.js'
 import type { TransactionReply, TransactionRequest } from '../../common/transactions.js'
@@ -124,6 +124,7 @@ export class Host implements LogHost, LocalCalls {
 
   /** See `QueueServices.handle` for `process`. */
   queue = (request: RelayedRequest, process?: number) => this.#built.queues.handle(request, process)
+  moveQueues = (target: ScheduleTarget) => this.#built.queues.move(target)
   threadEnded = (client: number) => this.#built.queues.threadEnded(client)
   /** For a shared log: the process has died, or closed the log. */
   processEnded = (process: number) => this.#built.queues.processEnded(process)
