@@ -121,7 +121,7 @@ export class LazyQueues {
       this.#moving = undefined
       return (await here) ?? this.#load()
     }
-    this.#setLoaded(this.#moving.catch(stay))
+    void this.#setLoaded(this.#moving.catch(stay))
     return this.#moving
   }
 
