@@ -53,6 +53,8 @@ export interface ReplicaProtocol extends ReplicaInlet {
   read(from: number, bytesMax?: number): Batches | WalrusError | undefined
   /** For a queue's service, after `read` has returned an error. The damaged batches are left out. */
   readPastDamage(from: number, bytesMax: number): Batches | undefined
+  /** For a queue's service: see `SegmentReader.readRanges`. */
+  readRanges(ranges: readonly number[], bytes: number): Uint8Array | undefined
   /** Asks the metadata to trim all replicas below `before`. Works only on the leader, and the request may be lost. */
   forget(before: number): void
   /** The reply to `ReplicaUser.fetchProducers`. */

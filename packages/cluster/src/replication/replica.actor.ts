@@ -279,9 +279,7 @@ function runReplica(
   // Copies the bytes, because the thread's next read overwrites them.
   const readOwn = guard<Parameters<typeof read>, ReturnType<typeof read>>((from, bytesMax) => {
     const found = read(from, bytesMax)
-    return found === undefined || isError(found)
-      ? found
-      : { first: found.first, next: found.next, bytes: Buffer.from(found.bytes) }
+    return found === undefined || isError(found) ? found : { ...found, bytes: Buffer.from(found.bytes) }
   })
   args.onStarted({
     partition,
@@ -354,6 +352,7 @@ function runReplica(
     readPastDamage: guard((from: number, bytesMax: number) =>
       from >= partition.first ? log.readPastDamage(from, partition.committed, bytesMax) : undefined,
     ),
+    readRanges: guard((ranges: readonly number[], bytes: number) => log.readRanges(ranges, bytes)),
     forget,
     takeStoredProducers(offset, producers) {
       partition.takeStoredProducers(offset, producers)

@@ -267,6 +267,26 @@ export class SegmentReader {
     }
   }
 
+  /**
+   * Copies ranges of local segments to `into`, one after the other. Each is three numbers: the segment's base offset, a position and a length. It
+   * verifies nothing, and ignores errors: the caller must know the bytes' checksums, and use `fill` if one is wrong.
+   */
+  readRanges(ranges: readonly number[], into: Uint8Array): void {
+    let file: OpenFile | undefined
+    for (let index = 0, at = 0; index < ranges.length; at += ranges[index + 2], index += 3) {
+      try {
+        if (ranges[index] !== ranges[index - 3])
+          file = openSegmentFile(this.#fs.local ?? this.#fs, this.#path(ranges[index]), 'read')
+        file?.read(into, at, ranges[index + 2], ranges[index + 1])
+      } catch {
+        // `fill` reports a lasting error, and reads from the object store.
+      }
+      if (ranges[index] === ranges[index + 3]) continue
+      file?.close()
+      file = undefined
+    }
+  }
+
   /** Whether the last fill read a stub. */
   get isCold(): boolean {
     return this.#file?.stub !== undefined

@@ -44,6 +44,8 @@ export interface FillRequest {
   from: ReadPosition | { offset: number } | { timestampMs: number }
   /** If an index has the offset, read only its batch or index interval, because the caller may want just one record. */
   isPointRead?: boolean
+  /** Read these instead of batches: see `SegmentReader.readRanges`. */
+  ranges?: readonly number[]
   /** A view of shared memory. It is not sent as a WebAssembly memory: see `AHEAD_TASKS_MAX`. */
   memory: Uint8Array
   highWatermark: number
@@ -86,6 +88,7 @@ const readers = new Map<string, SegmentReader>()
 const READER_IDLE_MS = 5_000
 const usedMs = new WeakMap<SegmentReader, number>()
 const indexes = new IndexCache()
+const NOWHERE: ReadPosition = { baseOffset: 0, position: 0, offset: 0 }
 
 async function fileSystemOf({ fileSystem, isCold }: Pick<FillRequest, 'fileSystem' | 'isCold'>): Promise<FileSystem> {
   const fs = await loadFileSystem(fileSystem)
@@ -95,6 +98,10 @@ async function fileSystemOf({ fileSystem, isCold }: Pick<FillRequest, 'fileSyste
 export async function fill(request: FillRequest): Promise<FillReply> {
   try {
     const reader = readerOf(await fileSystemOf(request), request)
+    if (request.ranges !== undefined) {
+      reader.readRanges(request.ranges, request.memory)
+      return { ok: true, bytes: request.memory.length, start: NOWHERE, next: NOWHERE }
+    }
     // Checking a cached position in a stub would cost a request to the object store.
     const { start, end } = locate(reader, request.isCold ? undefined : indexes, request.from, request.highWatermark)
     const { buffer, byteOffset, byteLength } = request.memory

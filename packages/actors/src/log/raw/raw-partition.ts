@@ -37,6 +37,8 @@ export interface RawBatches {
   from: number
   to: number
   next: number
+  /** The segment's base offset, and the position in it of the region's byte 0. */
+  place?: [segment: number, position: number]
 }
 
 /** A partition of an embedded log, written and read in whole batches. Only `trim` needs the host's thread. */
@@ -93,9 +95,16 @@ export class RawPartition {
       if (bytes > 0) this.#positions.addWindow(region, bytes, next)
       let to = from
       while (to < bytes && (to === from || to - from < bytesMax)) to += batchLength(region, to)
-      return { result: use({ region, from, to, next: to < bytes ? batchBaseOffset(region, to) : next.offset }) }
+      const after = to < bytes ? batchBaseOffset(region, to) : next.offset
+      return { result: use({ region, from, to, next: after, place: [next.baseOffset, next.position - bytes] }) }
     })
     return result
+  }
+
+  /** See `RawReader.readRanges`. */
+  readRanges<T>(ranges: readonly number[], bytes: number, use: (region: Region) => T): Promise<T> {
+    this.#services.onUse()
+    return this.#services.reader.readRanges(this.place, ranges, bytes, use)
   }
 
   /** Returns the offset of the first record at or after that time, or the end if there is none. */
@@ -161,7 +170,7 @@ export class RawPartition {
       // A search that goes past the first window may be long, so use larger windows from then on.
       for (let bytes = bytesWanted; ; bytes = Math.max(bytes, SEARCH_BYTES)) {
         const local = reader.fillLocal(this.place, from, end, bytes)
-        const result = local === undefined ? await reader.fillCold(this.place, from, end, show) : show(local)
+        const result = local === undefined ? await reader.fillCold(this.place, from, end, bytes, show) : show(local)
         if (result !== undefined) return result
       }
     } catch (error) {

@@ -1,3 +1,4 @@
+import { isMainThread } from 'node:worker_threads'
 import {
   allocateShared,
   COLD_READ,
@@ -19,6 +20,7 @@ import type { SearchStart } from './read-positions.js'
 
 /** Each reader holds a file descriptor. */
 const READERS_MAX = 64
+const NO_BATCHES = { from: { offset: 0 }, highWatermark: 0, written: { baseOffset: 0, position: 0 } }
 
 export type ReadFrom = SearchStart | { timestampMs: number }
 
@@ -71,22 +73,29 @@ export class RawReader {
   }
 
   /** The bytes are valid while `use` runs. */
-  async fillCold<T>(place: PartitionPlace, from: ReadFrom, end: Point, use: (filled: Filled) => T): Promise<T> {
+  async fillCold<T>(
+    place: PartitionPlace,
+    from: ReadFrom,
+    end: Point,
+    bytesWanted: number,
+    use: (filled: Filled) => T,
+  ): Promise<T> {
     const { windows, control } = this.#client
     const { slot, directory, skip } = place
     const request = { slot, directory, skip, fileSystem: this.#fileSystem, isCold: true }
     let window = windows.takeWindow()
-    for (let start = from; ; ) {
+    for (let start = from, bytes = windowBytesOf(bytesWanted); ; ) {
       const { region } = window
       const reply = await control.fill({
         ...request,
         from: start,
-        memory: region.u8,
+        memory: region.view(0, bytes),
         highWatermark: end.offset,
         written: end,
       })
       if (reply.ok && reply.bytesNeeded !== undefined) {
-        window = windows.takeLarger(window, reply.bytesNeeded)
+        bytes = reply.bytesNeeded
+        if (bytes > region.byteLength) window = windows.takeLarger(window, bytes)
         start = reply.next
         continue
       }
@@ -96,6 +105,33 @@ export class RawReader {
       } finally {
         windows.giveWindow(window)
       }
+    }
+  }
+
+  /**
+   * See `SegmentReader.readRanges`. The ranges take up `bytes`, and are valid while `use` runs. The main thread must not wait for the disk, so it
+   * leaves them to the reader pool.
+   */
+  async readRanges<T>(
+    place: PartitionPlace,
+    ranges: readonly number[],
+    bytes: number,
+    use: (region: Region) => T,
+  ): Promise<T> {
+    if (!isMainThread) {
+      const region = bytes > READ_CHUNK_BYTES ? Region.allocate(bytes) : this.#regionOf(bytes)
+      this.#readerOf(place).readRanges(ranges, region.u8)
+      return use(region)
+    }
+    const { windows, control } = this.#client
+    const { slot, directory, skip } = place
+    const window = windows.takeWindow(Math.max(bytes, READ_CHUNK_BYTES))
+    const request = { slot, directory, skip, fileSystem: this.#fileSystem, isCold: true, ranges }
+    await control.fill({ ...request, ...NO_BATCHES, memory: window.region.view(0, bytes) })
+    try {
+      return use(window.region)
+    } finally {
+      windows.giveWindow(window)
     }
   }
 
@@ -126,11 +162,16 @@ export class RawReader {
   }
 
   #regionOf(bytesWanted: number): Region {
-    let bytes = INDEX_INTERVAL_BYTES
-    while (bytes < bytesWanted && bytes < READ_CHUNK_BYTES) bytes *= 2
+    const bytes = windowBytesOf(bytesWanted)
     this.#memory ??= allocateShared(READ_CHUNK_BYTES)
     const region = this.#regions.get(bytes) ?? new Region(this.#memory, 0, bytes)
     this.#regions.set(bytes, region)
     return region
   }
+}
+
+function windowBytesOf(bytesWanted: number): number {
+  let bytes = INDEX_INTERVAL_BYTES
+  while (bytes < bytesWanted && bytes < READ_CHUNK_BYTES) bytes *= 2
+  return bytes
 }

@@ -124,7 +124,7 @@ export class ReplicatedQueueLog implements QueueLog {
   }
 
   async read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result> {
-    const { bytes, next } = await this.#ask(async (calls) => {
+    const { bytes, next, place } = await this.#ask(async (calls) => {
       try {
         return (await this.#options.reads.methods.read(this.#lease.partition, offset, bytesMax)) ?? undefined
       } catch (error) {
@@ -134,12 +134,11 @@ export class ReplicatedQueueLog implements QueueLog {
         throw error
       }
     })
-    const { buffer, byteOffset, length } = bytes.byteOffset % 8 === 0 ? bytes : new Uint8Array(bytes)
-    try {
-      return use({ region: new Region(buffer, byteOffset, length), from: 0, to: length, next })
-    } finally {
-      freeBytes(bytes)
-    }
+    return lend(bytes, (region) => use({ region, from: 0, to: bytes.length, next, place } as QueueBatches))
+  }
+
+  async readRanges(ranges: readonly number[], bytes: number, use: (region: Region) => void): Promise<void> {
+    lend(await this.#ask((calls) => calls.readRanges(ranges, bytes)), use)
   }
 
   /** A committed record is always synced. */
@@ -165,4 +164,14 @@ export class ReplicatedQueueLog implements QueueLog {
   }
 
   close(): void {}
+}
+
+/** Frees the bytes after `use`. */
+function lend<Result>(bytes: Uint8Array, use: (region: Region) => Result): Result {
+  const { buffer, byteOffset, length } = bytes.byteOffset % 8 === 0 ? bytes : new Uint8Array(bytes)
+  try {
+    return use(new Region(buffer, byteOffset, length))
+  } finally {
+    freeBytes(bytes)
+  }
 }

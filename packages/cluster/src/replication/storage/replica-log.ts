@@ -431,6 +431,11 @@ export class ReplicaLog {
     return batches
   }
 
+  /** See `SegmentReader.readRanges`. */
+  readRanges(ranges: readonly number[], bytes: number): Uint8Array {
+    return this.#reader.readRanges(ranges, bytes)
+  }
+
   /** Like `read`, but skips damage. */
   readPastDamage(offset: number, end: number, bytesMax: number): Batches | undefined {
     const reader = new ReplicaReader(this.#options.fs, this.#options.directory, true)

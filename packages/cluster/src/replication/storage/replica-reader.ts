@@ -8,6 +8,7 @@ import {
   batchLength,
   batchRecordCount,
   type FileSystem,
+  INDEX_INTERVAL_BYTES,
   type KnownGood,
   loadIndex,
   openSegmentFile,
@@ -31,6 +32,8 @@ export interface Batches {
   first: number
   /** The offset after the last record. */
   next: number
+  /** If they were read from a replica's file: the segment's base offset, and their position in it. */
+  place?: [segment: number, position: number] | undefined
 }
 
 /** Limit on one read, unless a single batch is larger. With 64 KiB, throughput between two nodes drops by a fifth. */
@@ -43,6 +46,16 @@ const ENDS_MAX = 64
 
 /** Shared by all replicas of a thread, because each such region reserves gigabytes of address space. */
 let threadWindow: Region | undefined
+
+/** A window of at least this size. A read fills it, so a small one is only a part of the thread's. */
+function windowOf(bytes: number): Region {
+  threadWindow ??= Region.allocateHashed(PIECE_BYTES)
+  if (bytes < PIECE_BYTES) return new Region(threadWindow.u8.buffer, 0, bytes)
+  if (bytes <= threadWindow.byteLength) return threadWindow
+  const window = Region.allocateHashed(bytes)
+  if (window.byteLength <= 2 * PIECE_BYTES) threadWindow = window
+  return window
+}
 
 export class ReplicaReader {
   readonly #reader: SegmentReader
@@ -62,14 +75,12 @@ export class ReplicaReader {
   /** See `ReplicaLog.readView`. */
   read(offset: number, end: number, bytesMax: number, written: WrittenEnd): Batches | undefined {
     if (offset >= end) return undefined
-    let from =
-      this.#positions.get(offset) ?? this.#ends.find((end) => end.offset === offset) ?? this.#reader.locate(offset)
-    threadWindow ??= Region.allocateHashed(PIECE_BYTES)
-    let window = threadWindow
+    let from = this.#positions.get(offset) ?? this.#ends.find((end) => end.offset === offset) ?? this.#locate(offset)
+    let window = windowOf(Math.min(Math.max(bytesMax, INDEX_INTERVAL_BYTES), PIECE_BYTES))
     for (;;) {
       const fill = this.#reader.fill(from, window, end, true, written)
       if (fill.bytesNeeded !== undefined) {
-        window = Region.allocateHashed(fill.bytesNeeded)
+        window = windowOf(fill.bytesNeeded)
         continue
       }
       if (fill.gap?.reason === 'data-loss') {
@@ -84,11 +95,24 @@ export class ReplicaReader {
       const begin = findBatch(window, fill.bytes, offset)
       const first = batchBaseOffset(window, begin)
       const { end: to, next } = this.#fitting(window, begin, fill, bytesMax)
-      const batches = { first, next, bytes: window.view(begin, to - begin) }
-      if (window.byteLength <= 2 * PIECE_BYTES) threadWindow = window
-      this.#remember({ ...from, offset: next, position: from.position - (fill.bytes - to) })
-      return batches
+      const position = from.position - fill.bytes
+      this.#remember({ ...from, offset: next, position: position + to })
+      return { first, next, bytes: window.view(begin, to - begin), place: [from.baseOffset, position + begin] }
     }
+  }
+
+  /** The index of an open segment may lag by megabytes, so a search starts where a reader has stopped, if that is closer. */
+  #locate(offset: number): ReadPosition {
+    let from = this.#reader.locate(offset)
+    for (const known of this.#positions.values()) if (known.offset > from.offset && known.offset < offset) from = known
+    return from
+  }
+
+  /** See `SegmentReader.readRanges`. */
+  readRanges(ranges: readonly number[], bytes: number): Uint8Array {
+    const into = new Uint8Array(bytes)
+    this.#reader.readRanges(ranges, into)
+    return into
   }
 
   /** The end position and next offset of the batches at `begin` that fit in `bytesMax`. At least one batch is included. */

@@ -116,6 +116,26 @@ export function decodeEntry(key: Uint8Array, offset: number, isKept = true): Ent
   return { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates }
 }
 
+/** Visits an entry's rows with their ranges in `key`. Their bytes are views, and `visit` must not decode anything. */
+export function visitRows(key: Uint8Array, visit: (row: Row, from: number, to: number) => void): void {
+  // After the header of the entry's array come the version, the head and the part.
+  let at = 1
+  let left = 3
+  viewingPackr.unpackMultiple(key.subarray(1), (_, __, to) => {
+    at = 1 + to!
+    return --left > 0
+  })
+  // A short array's header contains its length. 0xdc is followed by a length of two bytes, and 0xdd by one of four.
+  const lengthBytes = key[at] < 0xdc ? 0 : key[at] === 0xdc ? 2 : 4
+  left = lengthBytes === 0 ? key[at] & 0x0f : Buffer.from(key.subarray(at + 1, at + 5)).readUIntBE(0, lengthBytes)
+  at += 1 + lengthBytes
+  if (left === 0) return
+  viewingPackr.unpackMultiple(key.subarray(at), (row, from, to) => {
+    visit(row, at + from!, at + to!)
+    return --left > 0
+  })
+}
+
 /** If this were less than half of the stored size, cleaning would never end. */
 export const noteBytes = (note: StoredNote): number =>
   Array.isArray(note) ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') : note ? note.length : 0

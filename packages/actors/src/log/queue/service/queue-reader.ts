@@ -2,6 +2,7 @@ import { inOrder } from '@walrus-log/core'
 import { readOnlyError } from '../../common/errors.js'
 import type { QueueRequest, SentStatus } from '../../common/queue.js'
 import { REDRIVEN_HEADER } from '../../read/batch.js'
+import { JobLookup } from './job-lookup.js'
 import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, type IdHash, NUMBER, TIME_MS, WAITING } from './job-table.js'
 import { headersOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
@@ -20,6 +21,8 @@ export class QueueReader {
   readonly #inOrder = inOrder()
   readonly #onDamage: (from: number, to: number) => void
   #replay: QueueReplay | undefined
+  /** Of that replay's table. */
+  #lookup!: JobLookup
   /** The records whose ids were taken, and about which no entry has decided yet. */
   #guesses: [job: number, isDuplicate: boolean][] = []
 
@@ -53,6 +56,7 @@ export class QueueReader {
         job < known.head.seen ? known.duplicates.has(job) === isDuplicate : known.entryAt === entryAt,
       )
     const replay = isRight ? known : await QueueReplay.run(this.#log, true)
+    if (!isRight) this.#lookup = new JobLookup(this.#log, replay.records)
     this.#guesses = isRight ? this.#guesses.filter(([job]) => job >= replay.head.seen) : []
     for (const [from, to] of replay.damage.splice(0)) this.#onDamage(from, to)
     if (!isRight || from !== end) await this.#dropDuplicates(replay, nowMs)
@@ -65,7 +69,7 @@ export class QueueReader {
   }
 
   /** Decides about the records that no entry covers, as `QueueState.admit` will. Without a service, they stay undecided for any time. */
-  async #dropDuplicates({ table, head, records }: QueueReplay, nowMs: number): Promise<void> {
+  async #dropDuplicates({ table, head }: QueueReplay, nowMs: number): Promise<void> {
     const { keepMs, keepFailedMs } = { ...SETTINGS_DEFAULT, ...head.settings }
     const isUndecided = (slot: number): boolean =>
       table.stateOf(slot) !== FREE && table.double(slot, NUMBER) >= head.seen
@@ -76,9 +80,9 @@ export class QueueReader {
     ids.reserve(table.size)
     for (let slot = 0; slot < table.slotsEnd; slot++)
       if (table.stateOf(slot) !== FREE && !isUndecided(slot)) ids.add(slot)
-    const isReplaced = async (known: number, job: number): Promise<boolean> => {
+    const isReplaced = async (known: number, slot: number): Promise<boolean> => {
       const hasFailed = table.stateOf(known) === FAILED
-      const [, timestampMs = 0, headers = null] = (await records.recordOf(job, job)) ?? []
+      const [, timestampMs = 0, headers = null] = (await this.#lookup.recordsOf(table, [slot]))[0] ?? []
       const expiryMs = table.double(known, TIME_MS) + (hasFailed ? keepFailedMs : keepMs)
       return expiryMs <= Math.min(timestampMs, nowMs) || (hasFailed && REDRIVEN_HEADER in headersOf(headers))
     }
@@ -86,7 +90,7 @@ export class QueueReader {
       const job = table.double(slot, NUMBER)
       const idHash: IdHash = [table.int(slot, ID_HASH), table.int(slot, ID_HASH + 1), table.int(slot, ID_HASH + 2)]
       const known = ids.find(idHash[0], idHash, table.hasId)
-      if (known >= 0 && !(table.stateOf(known) >= DONE && (await isReplaced(known, job)))) {
+      if (known >= 0 && !(table.stateOf(known) >= DONE && (await isReplaced(known, slot)))) {
         table.remove(slot)
         this.#guesses.push([job, true])
         continue
@@ -101,8 +105,8 @@ export class QueueReader {
   }
 
   async #answer(request: QueueRequest, replay: QueueReplay): Promise<unknown> {
-    const { table, records } = replay
-    const views = new QueueViews(table, records, () => null)
+    const { table } = replay
+    const views = new QueueViews(table, this.#lookup, () => null)
     if (request.op === 'list') return views.list(request)
     if (request.op === 'settings') return { ...SETTINGS_DEFAULT, ...replay.head.settings }
     if (request.op === 'counts' || request.op === 'status') return statusOf(replay, views)

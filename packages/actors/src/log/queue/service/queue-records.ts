@@ -15,17 +15,16 @@ import {
   readRecord,
   WalrusError,
 } from '@walrus-log/core'
-import type { JobNote, JobRecord, QueueBatches, QueueLog } from '../../common/queue.js'
+import type { JobRecord, QueueBatches, QueueLog } from '../../common/queue.js'
 import type { NewJob } from './job-table.js'
-import { decodeEntry, type Entry, headersOf, idOf, newJobOf, type Row } from './queue-format.js'
+import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-format.js'
 
 export const SCAN_BYTES = 1024 * 1024
 export const LOOKUP_BYTES = 32 * 1024
-const CACHE_BYTES = 4 * 1024 * 1024
-/** What a cached record or row takes beside its bytes. */
-const CACHED_OVERHEAD_BYTES = 256
 
-export type ReadableLog = Pick<QueueLog, 'first' | 'end' | 'read'>
+export type ReadableLog = Pick<QueueLog, 'first' | 'end' | 'read'> & {
+  readRanges?(ranges: readonly number[], bytes: number, use: (region: Region) => void): Promise<void>
+}
 
 /** The record that a scan is at. It is valid only during the visit. */
 export class Scanned {
@@ -35,6 +34,9 @@ export class Scanned {
   bytes = 0
   /** Set by the scan. */
   region!: Region
+  place: [segment: number, position: number] | undefined
+  /** Where it begins in the region. */
+  at = 0
   timestampFirst = 0
   readonly parts = emptyRecordParts()
 
@@ -72,10 +74,6 @@ export interface Visitor {
 /** Reads a queue's partition. Only the service writes under `QUEUE_PRODUCER_ID`, so that id identifies its entries. */
 export class QueueRecords {
   readonly #log: ReadableLog
-  /** By offset: a job's record, or an entry's rows by job. */
-  readonly #cache = new Map<number, JobRecord | Map<number, Row>>()
-  #cachedBytes = 0
-  #isCacheFresh = false
 
   constructor(log: ReadableLog) {
     this.#log = log
@@ -85,89 +83,19 @@ export class QueueRecords {
   scan(from: number, end: number, bytesMax: number, visitor: Visitor): Promise<number> {
     return this.#log.read(from, bytesMax, (batches) => visitBatches(batches, from, end, visitor))
   }
-
-  /** Resolves to null if the record is damaged. `offset` is the job's `RECORD_AT`. */
-  async recordOf(job: number, offset: number): Promise<JobRecord | null> {
-    const found = this.#cache.get(offset) ?? (await this.#lookUp(offset))
-    return (Array.isArray(found) ? found : found?.get(job)?.[7]) ?? null
-  }
-
-  /** Returns a job's own record if it is cached, and then forgets it. */
-  takeCached(offset: number): JobRecord | undefined {
-    const found = this.#cache.get(offset)
-    if (!Array.isArray(found)) return undefined
-    this.#cache.delete(offset)
-    this.#cachedBytes -= cachedBytesOf(found)
-    return found
-  }
-
-  /** Resolves to null if the note is damaged. `offset` is the job's `NOTE_AT`. */
-  async noteOf(job: number, offset: number): Promise<JobNote> {
-    const found = offset < 0 ? undefined : (this.#cache.get(offset) ?? (await this.#lookUp(offset)))
-    return (Array.isArray(found) ? undefined : found?.get(job)?.[6]) || null
-  }
-
-  /** Also caches the jobs that follow a job, because they are likely to be next. */
-  async #lookUp(offset: number): Promise<JobRecord | Map<number, Row> | undefined> {
-    if (offset < this.#log.first) return undefined
-    let found: JobRecord | Map<number, Row> | undefined
-    let bytes = 0
-    const visit = (record: Scanned): boolean => {
-      if (record.offset === offset)
-        found = record.isEntry ? this.keepRows(offset, record.entry().rows, record.bytes) : record.job(true)[0]
-      bytes += record.bytes
-      if (!Array.isArray(found) || bytes > SCAN_BYTES) return false
-      if (!record.isEntry && record.offset > offset) this.keep(record.offset, record.job(true)[0])
-      return true
-    }
-    await this.scan(offset, await this.#log.end(), LOOKUP_BYTES, { visit, onDamage() {} })
-    return found
-  }
-
-  keep(offset: number, record: JobRecord): void {
-    if (!this.#cache.has(offset) && this.#makeRoom(cachedBytesOf(record))) this.#cache.set(offset, record)
-  }
-
-  /** `bytes` is the size of the rows' entry. */
-  keepRows(offset: number, rows: readonly Row[], bytes: number): Map<number, Row> {
-    const kept = new Map<number, Row>()
-    for (const row of rows) if (row[6] != null || row[7] !== undefined) kept.set(row[0], row)
-    if (kept.size > 0 && this.#makeRoom(bytes + kept.size * CACHED_OVERHEAD_BYTES)) this.#cache.set(offset, kept)
-    return kept
-  }
-
-  #makeRoom(bytes: number): boolean {
-    if (bytes > CACHE_BYTES) return false
-    if (this.#cachedBytes + bytes > CACHE_BYTES) this.#forget()
-    this.#cachedBytes += bytes
-    this.#isCacheFresh = true
-    return true
-  }
-
-  get hasCache(): boolean {
-    return this.#cache.size > 0
-  }
-
-  /** Empties the cache if nothing was added since the last call. */
-  age(): void {
-    if (!this.#isCacheFresh) this.#forget()
-    this.#isCacheFresh = false
-  }
-
-  #forget(): void {
-    this.#cache.clear()
-    this.#cachedBytes = 0
-  }
 }
 
-const cachedBytesOf = ([, , headers, value]: JobRecord): number =>
-  CACHED_OVERHEAD_BYTES + (headers?.length ?? 0) + (value?.length ?? 0)
-
-function visitBatches(batches: QueueBatches, from: number, end: number, visitor: Visitor): number {
+function visitBatches(
+  batches: QueueBatches & Partial<Pick<Scanned, 'place'>>,
+  from: number,
+  end: number,
+  visitor: Visitor,
+): number {
   const { region } = batches
   const record = new Scanned()
   const { parts } = record
   record.region = region
+  record.place = batches.place
   let next = from
   for (let at = batches.from; at < batches.to && next < end; at += batchLength(region, at)) {
     const baseOffset = batchBaseOffset(region, at)
@@ -179,6 +107,7 @@ function visitBatches(batches: QueueBatches, from: number, end: number, visitor:
     parts.next = at + BATCH_HEADER_BYTES
     const [count, recordsEnd] = [batchKeptCount(region, at), batchRecordsEnd(region, at)]
     for (let index = 0, recordAt = at; index < count; index++, recordAt = parts.next) {
+      record.at = parts.next
       readRecord(region, parts.next, recordsEnd, parts)
       record.offset = batchRecordOffset(region, at, index)
       record.bytes = parts.next - recordAt

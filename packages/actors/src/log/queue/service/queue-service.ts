@@ -13,7 +13,7 @@ import {
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { pack } from '../../values/msgpack.js'
-import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
 import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
@@ -177,7 +177,7 @@ export class QueueService {
     assert(!store.hasChanges, 'nothing is answered before it is durable')
     for (const { call, reply } of takes) call.resolve(reply)
     for (const call of verdicts) this.#answerVerdict(call)
-    const views = new QueueViews(state.table, store.records, (job) => workers.progressOf(job))
+    const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
     for (const [job, calls] of finished) {
       const sent = await views.job(state.table.slotOf(job), false)
       for (const call of calls) call.resolve(sent)
@@ -252,16 +252,14 @@ export class QueueService {
   }
 
   async #fillReplies(takes: readonly Take[], offered: Take | undefined): Promise<void> {
-    const { records, state } = this.#store
+    const { lookup, state } = this.#store
     const { table } = state
     for (const take of takes) {
-      const grants: Grant[] = []
-      for (const job of take.granted) {
-        const slot = table.slotOf(job)
-        const offset = table.double(slot, RECORD_AT)
-        const record = records.takeCached(offset) ?? (await records.recordOf(job, offset))
-        grants.push([job, table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)])
-      }
+      const slots = take.granted.map((job) => table.slotOf(job))
+      const grants = (await lookup.take(table, slots)).map((record, index): Grant => {
+        const slot = slots[index]
+        return [take.granted[index], table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)]
+      })
       if (grants.length > 0) take.reply.grants = new Uint8Array(pack(grants, 'jobs'))
       if (take === offered) take.call.resolve(take.reply)
     }
@@ -404,7 +402,7 @@ export class QueueService {
     const { state } = this.#store
     this.#dueAlarm.set(state.dueMs(nowMs))
     this.#expiryAlarm.set(state.expiryMs)
-    if (tickMs !== undefined && (this.#awaited.size > 0 || this.#store.records.hasCache || this.#workers.needsTicks))
+    if (tickMs !== undefined && (this.#awaited.size > 0 || this.#store.lookup.hasCache || this.#workers.needsTicks))
       this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
     if (pollMs !== undefined && this.#workers.size > 0)
       this.#pollTimer ??= clock.after(pollMs, () => this.#inTurn(this.#endAllPolls))
@@ -413,7 +411,7 @@ export class QueueService {
   readonly #tick = (nowMs: number): void => {
     this.#tickTimer = undefined
     this.#workers.tick(nowMs)
-    this.#store.records.age()
+    this.#store.lookup.age()
     if (++this.#ticks % RESULT_TICKS === 0) this.#endResults()
   }
 

@@ -1,5 +1,6 @@
 import { assert, WalrusError } from '@walrus-log/core'
 import { INDEXED_JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
+import { JobLookup } from './job-lookup.js'
 import {
   FREE,
   ID_HASH,
@@ -56,6 +57,7 @@ export class QueueStore {
   state: QueueState
   seen: number
   readonly records: QueueRecords
+  readonly lookup: JobLookup
   /** The last entry's. */
   offer: Offer | null
   /** The first job record since the last entry, and whether the offer applies to it. */
@@ -97,6 +99,7 @@ export class QueueStore {
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
     this.state = new QueueState(replay.table, head.settings, head.startedMs)
     this.records = replay.records
+    this.lookup = new JobLookup(log, replay.records)
     this.#duplicates = replay.duplicates
     this.#entryAt = replay.entryAt
     this.#cleanedTo = Math.max(head.cleanedTo, log.first)
@@ -159,7 +162,8 @@ export class QueueStore {
     const { state } = this
     this.isFull = state.table.size >= this.#jobsMax
     if (this.isFull) return false
-    const isKept = hasWorkers && state.counts[WAITING] < CACHED_JOBS_MAX && record.bytes < SCAN_BYTES
+    const isKept =
+      hasWorkers && state.counts[WAITING] < CACHED_JOBS_MAX && record.bytes < SCAN_BYTES && this.lookup.hasRoom
     const [stored, headers] = record.job(isKept)
     const job = newJobOf(record.offset, stored, headers)
     // A successor that lacks the entry in flight must come to the same decision.
@@ -169,7 +173,7 @@ export class QueueStore {
     // A successor must be able to start the job in the last entry's state.
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
     if (slot < 0) this.#duplicates.add(job.number)
-    else if (isKept) this.records.keep(job.number, stored)
+    else this.lookup.onAdmitted(state.table, slot, record, isKept ? stored : undefined)
     return true
   }
 
@@ -265,7 +269,7 @@ export class QueueStore {
       if (note !== undefined) table.setDouble(table.slotOf(number), NOTE_AT, note === null ? -1 : offset)
       if (copy !== undefined) table.setDouble(table.slotOf(number), RECORD_AT, offset)
     }
-    this.records.keepRows(offset, rows, batch.length)
+    this.lookup.onWritten(table, rows)
     this.#written = { offset, bytes: batch.length, trims }
   }
 
@@ -335,16 +339,19 @@ export class QueueStore {
     }
     for (const slot of lost) state.remove(slot)
     let copiedBytes = 0
+    const unchanged: number[] = []
     for (const [number, record] of live) {
       const slot = table.slotOf(number)
-      // Small records can have large results. The next turn reads this step again, and copies the rest.
       copiedBytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
-      if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) return
-      const noteAt = table.double(slot, NOTE_AT)
-      if (state.changes.jobs.get(number) === undefined)
-        state.store(slot, noteAt < 0 ? null : ((await records.noteOf(number, noteAt)) ?? LOST_NOTE))
+      if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) break
+      if (state.changes.jobs.get(number) === undefined) unchanged.push(slot)
       this.#copies.set(number, record)
     }
+    const notes = await this.lookup.notesOf(table, unchanged)
+    for (const [index, slot] of unchanged.entries())
+      state.store(slot, table.double(slot, NOTE_AT) < 0 ? null : (notes[index] ?? LOST_NOTE))
+    // Small records can have large results. The next turn reads this step again, and copies the rest.
+    if (this.#copies.size < live.size) return
     this.#cleanedTo = next
     // The size of damaged records is not known, so the count is corrected when everything is cleaned.
     this.#logBytes = next === this.seen ? 0 : this.#logBytes - bytes
@@ -367,8 +374,9 @@ export class QueueStore {
   /** Frees the memory of a backlog that has gone. Call it only between turns. */
   maybeShrink(): void {
     const { table, given, startedMs } = this.state
-    if (table.isSparse && this.#checkpoint === undefined && !this.hasChanges)
-      this.state = new QueueState(table.compacted(), given, startedMs)
+    if (!table.isSparse || this.#checkpoint !== undefined || this.hasChanges) return
+    this.state = new QueueState(table.compacted(), given, startedMs)
+    this.lookup.onCompacted(table, this.state.table)
   }
 
   async close(): Promise<void> {

@@ -1,21 +1,27 @@
 // Describes the jobs in a table, for a service or a read-only log.
 
 import { Heap } from '@walrus-log/core'
-import { JOB_STATES, type QueueOperation, type SentJob, type SentStatus } from '../../common/queue.js'
+import {
+  JOB_STATES,
+  type JobNote,
+  type JobRecord,
+  type QueueOperation,
+  type SentJob,
+  type SentStatus,
+} from '../../common/queue.js'
+import type { JobLookup } from './job-lookup.js'
 import {
   DONE,
   type JobTable,
   NOTE_AT,
   NOTE_BYTES,
   NUMBER,
-  RECORD_AT,
   RECORD_BYTES,
   RUNNING,
   TIME_MS,
   TRIES,
   WAITING,
 } from './job-table.js'
-import type { QueueRecords } from './queue-records.js'
 
 /** The limit on the inputs and notes in one answer, unless it has only one job. */
 export const ANSWER_BYTES = 8 * 1024 * 1024
@@ -26,22 +32,29 @@ const own = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8A
 /** The table must not change until the returned promises have settled. */
 export class QueueViews {
   readonly #table: JobTable
-  readonly #records: QueueRecords
+  readonly #lookup: JobLookup
   readonly #progressOf: (job: number) => Uint8Array | null
 
-  constructor(table: JobTable, records: QueueRecords, progressOf: (job: number) => Uint8Array | null) {
+  constructor(table: JobTable, lookup: JobLookup, progressOf: (job: number) => Uint8Array | null) {
     this.#table = table
-    this.#records = records
+    this.#lookup = lookup
     this.#progressOf = progressOf
   }
 
   /** Resolves to null for slot -1. */
   async job(slot: number, hasRecord = true): Promise<SentJob | null> {
-    if (slot < 0) return null
+    return slot < 0 ? null : (await this.#jobs([slot], hasRecord))[0]
+  }
+
+  async #jobs(slots: readonly number[], hasRecords: boolean): Promise<SentJob[]> {
+    const records = hasRecords ? await this.#lookup.recordsOf(this.#table, slots) : []
+    const notes = await this.#lookup.notesOf(this.#table, slots)
+    return slots.map((slot, index) => this.#describe(slot, records[index] ?? null, notes[index]))
+  }
+
+  #describe(slot: number, record: JobRecord | null, note: JobNote): SentJob {
     const table = this.#table
     const [job, state] = [table.double(slot, NUMBER), table.stateOf(slot)]
-    const record = hasRecord ? await this.#records.recordOf(job, table.double(slot, RECORD_AT)) : null
-    const note = await this.#records.noteOf(job, table.double(slot, NOTE_AT))
     return {
       job,
       state: JOB_STATES[state],
@@ -72,14 +85,14 @@ export class QueueViews {
       chosen.push(slot)
       if (chosen.size > limit) chosen.take()
     }
-    const listed: SentJob[] = []
+    const listed: number[] = []
     let bytes = 0
     for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
       bytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
       if (bytes > ANSWER_BYTES && listed.length > 0) break
-      listed.push((await this.job(slot))!)
+      listed.push(slot)
     }
-    return listed
+    return this.#jobs(listed, true)
   }
 
   async oldestRunning(): Promise<SentStatus['oldestRunning']> {
@@ -91,7 +104,7 @@ export class QueueViews {
     }
     if (oldest < 0) return null
     const job = table.double(oldest, NUMBER)
-    const record = await this.#records.recordOf(job, table.double(oldest, RECORD_AT))
+    const [record] = await this.#lookup.recordsOf(table, [oldest])
     return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)![0] }
   }
 }

@@ -1,0 +1,312 @@
+import { type Region, readRecord } from '@walrus-log/core'
+import type { JobNote, JobRecord } from '../../common/queue.js'
+import { unpack } from '../../values/msgpack.js'
+import { JobLocations } from './job-locations.js'
+import { FREE, type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, RECORD_BYTES } from './job-table.js'
+import { type Row, type StoredNote, visitRows } from './queue-format.js'
+import { type QueueRecords, type ReadableLog, SCAN_BYTES, Scanned } from './queue-records.js'
+
+const CACHE_BYTES = 4 * 1024 * 1024
+/** What a cached record or note takes beside its bytes. */
+const CACHED_OVERHEAD_BYTES = 256
+const AHEAD_BYTES = 256 * 1024
+/** A search starts at an index entry. This usually reaches past the batch that it wants. */
+const SEARCH_BYTES = 128 * 1024
+/** Ranges that are no farther apart, as with a batch's header between them, are read as one. */
+const GAP_BYTES = 96
+/** The limit on the reads that one miss adds to the survey. */
+const SURVEY_STEPS_MAX = 4
+
+type Part = JobRecord | StoredNote
+
+/** A job's record or note, as of the call that wants it. */
+interface Wanted {
+  readonly slot: number
+  readonly job: number
+  readonly offset: number
+  readonly bytes: number
+  /** Undefined until it has been read. */
+  found: Part | undefined
+}
+
+const isMissing = ({ found }: Wanted): boolean => found === undefined
+
+/** What is known about the jobs' records, or about their notes. */
+class Parts {
+  readonly offsetField: number
+  readonly bytesField: number
+  /** The index in a `Row`. */
+  readonly inRow: 6 | 7
+  locations = new JobLocations()
+  /** By job. */
+  readonly cache = new Map<number, Wanted>()
+  cachedBytes = 0
+  isFresh = false
+  /** The slot after the last one that was wanted, and the size of those before it that were wanted in order. */
+  nextSlot = 0
+  inOrderBytes = 0
+
+  constructor(offsetField: number, bytesField: number, inRow: 6 | 7) {
+    this.offsetField = offsetField
+    this.bytesField = bytesField
+    this.inRow = inRow
+  }
+
+  of(table: JobTable, slot: number, found?: Part): Wanted {
+    const [job, offset] = [table.double(slot, NUMBER), table.double(slot, this.offsetField)]
+    const cached = found === undefined ? this.cache.get(job) : undefined
+    const bytes = table.int(slot, this.bytesField)
+    return { slot, job, offset, bytes, found: cached?.offset === offset ? cached.found : found }
+  }
+
+  get isFull(): boolean {
+    return this.cachedBytes >= CACHE_BYTES
+  }
+
+  keep(part: Wanted): void {
+    this.drop(part.job)
+    this.cache.set(part.job, part)
+    this.cachedBytes += part.bytes + CACHED_OVERHEAD_BYTES
+    this.isFresh = true
+  }
+
+  drop(job: number): void {
+    const cached = this.cache.get(job)
+    if (cached === undefined) return
+    this.cache.delete(job)
+    this.cachedBytes -= cached.bytes + CACHED_OVERHEAD_BYTES
+  }
+
+  /** Call before much is kept. */
+  makeRoom(): void {
+    if (this.cachedBytes > CACHE_BYTES / 2) this.forget()
+  }
+
+  forget(): void {
+    this.cache.clear()
+    this.cachedBytes = 0
+  }
+}
+
+/**
+ * Reads the jobs' records and notes, each for about its own bytes. Pure.
+ *
+ * A log delivers whole batches, but jobs start in any order. So whenever a batch is read, the locations of its records and notes are noted, and later
+ * reads fetch only those bytes. Two caches spare a read for new jobs, for new results, and for jobs that are wanted in order.
+ *
+ * While a call runs, no job may be removed.
+ */
+export class JobLookup {
+  readonly #log: ReadableLog
+  readonly #scanner: QueueRecords
+  readonly #records = new Parts(RECORD_AT, RECORD_BYTES, 7)
+  readonly #notes = new Parts(NOTE_AT, NOTE_BYTES, 6)
+  readonly #both = [this.#records, this.#notes]
+  /** The recent searches that were out of order, and the offset up to which they have had the log surveyed. */
+  #misses = 0
+  #surveyedTo = 0
+
+  constructor(log: ReadableLog, scanner: QueueRecords) {
+    this.#log = log
+    this.#scanner = scanner
+  }
+
+  /** A damaged record is null. */
+  recordsOf(table: JobTable, slots: readonly number[]): Promise<(JobRecord | null)[]> {
+    return this.#get(table, this.#records, slots) as Promise<(JobRecord | null)[]>
+  }
+
+  /** Like `recordsOf`, for jobs that start. Their records leave the cache. */
+  async take(table: JobTable, slots: readonly number[]): Promise<(JobRecord | null)[]> {
+    const records = await this.recordsOf(table, slots)
+    for (const slot of slots) this.#records.drop(table.double(slot, NUMBER))
+    return records
+  }
+
+  /** A damaged note is null too. */
+  notesOf(table: JobTable, slots: readonly number[]): Promise<JobNote[]> {
+    return this.#get(table, this.#notes, slots) as Promise<JobNote[]>
+  }
+
+  /** Whether `onAdmitted` would cache a record. */
+  get hasRoom(): boolean {
+    return !this.#records.isFull
+  }
+
+  /** Call when the record has become a job. `kept` is given if the job is likely to start soon. */
+  onAdmitted(table: JobTable, slot: number, record: Scanned, kept: JobRecord | undefined): void {
+    this.#records.locations.set(slot, record, record.at, record.parts.next)
+    if (kept !== undefined) this.#records.keep(this.#records.of(table, slot, kept))
+  }
+
+  /** Call when the table has the offset of an entry with these rows. Their callers may be waiting, so all notes are kept, whatever their size. */
+  onWritten(table: JobTable, rows: readonly Row[]): void {
+    const notes = this.#notes
+    notes.makeRoom()
+    for (const [job, , , , , , note, copy] of rows)
+      if (note && copy === undefined) notes.keep(notes.of(table, table.slotOf(job), note))
+  }
+
+  /** Call when the jobs have moved to another table. */
+  onCompacted(old: JobTable, table: JobTable): void {
+    for (const parts of this.#both) {
+      const locations = new JobLocations()
+      for (let slot = 0; slot < table.slotsEnd; slot++)
+        locations.copy(slot, parts.locations, old.slotOf(table.double(slot, NUMBER)))
+      parts.locations = locations
+    }
+  }
+
+  /** Whether `age` has work. */
+  get hasCache(): boolean {
+    return this.#records.cache.size + this.#notes.cache.size + this.#misses > 0
+  }
+
+  /** Empties a cache if nothing was added since the last call. */
+  age(): void {
+    if (!this.#records.isFresh && !this.#notes.isFresh) this.#misses = 0
+    for (const parts of this.#both) {
+      if (!parts.isFresh) parts.forget()
+      parts.isFresh = false
+    }
+  }
+
+  async #get(table: JobTable, parts: Parts, slots: readonly number[]): Promise<(Part | null)[]> {
+    const wanted = slots.map((slot) => parts.of(table, slot))
+    for (const { slot, bytes } of wanted) {
+      parts.inOrderBytes = slot === parts.nextSlot ? parts.inOrderBytes + bytes : 0
+      parts.nextSlot = slot + 1
+    }
+    const { first } = this.#log
+    const missing = wanted.filter((one) => isMissing(one) && one.offset >= first)
+    if (missing.length > 0) {
+      const ahead = aheadOf(table, parts)
+      await this.#readLocated(parts, missing.concat(ahead))
+      if (ahead.length > 0) parts.makeRoom()
+      for (const one of ahead) if (!isMissing(one)) parts.keep(one)
+      if (missing.some(isMissing)) await this.#search(table, parts, missing.filter(isMissing))
+    }
+    return wanted.map(({ found }) => found || null)
+  }
+
+  /** Leaves out what has no location, is damaged, or is no longer in a local file. */
+  async #readLocated({ locations, inRow }: Parts, wanted: readonly Wanted[]): Promise<void> {
+    if (this.#log.readRanges === undefined) return
+    const located = wanted.filter(({ slot, offset }) => locations.has(slot, offset))
+    located.sort(
+      (one, other) => one.offset - other.offset || locations.positionOf(one.slot) - locations.positionOf(other.slot),
+    )
+    const record = new Scanned()
+    const decode = (region: Region, at: number, { slot, job, offset }: Wanted): Part | undefined => {
+      if (!locations.matches(slot, region, at)) return undefined
+      if (offset !== job) {
+        const row = unpack(region.view(at, locations.lengthOf(slot))) as Row
+        return row[0] === job ? row[inRow] : undefined
+      }
+      record.region = region
+      record.offset = offset
+      record.timestampFirst = locations.timestampFirstOf(slot)
+      readRecord(region, at, region.byteLength, record.parts)
+      return record.job(true)[0]
+    }
+    for (let next = 0; next < located.length; ) {
+      const [first, ranges, starts] = [next, [] as number[], [] as number[]]
+      let bytes = 0
+      for (let end = 0; next < located.length && bytes < SCAN_BYTES / 2; next++) {
+        const { slot, offset } = located[next]
+        const [segment, position] = [locations.segmentOf(slot, offset), locations.positionOf(slot)]
+        // Records are aligned to 8 bytes, and must stay so.
+        if (segment !== ranges.at(-3) || position > end + GAP_BYTES) {
+          end = position - (position % 8)
+          ranges.push(segment, end, 0)
+        }
+        const added = Math.ceil((position + locations.lengthOf(slot) - end) / 8) * 8
+        starts.push(bytes + position - end)
+        ranges[ranges.length - 1] += added
+        bytes += added
+        end += added
+      }
+      await this.#log.readRanges(ranges, bytes, (region) => {
+        for (let index = 0; index < starts.length; index++)
+          located[first + index].found = decode(region, starts[index], located[first + index])
+      })
+    }
+  }
+
+  /** Reads whole batches. */
+  async #search(table: JobTable, parts: Parts, missing: Wanted[]): Promise<void> {
+    const end = await this.#log.end()
+    const byJob = new Map(missing.map((one) => [one.job, one]))
+    const isLocated = ({ slot, offset }: Wanted): boolean => parts.locations.has(slot, offset)
+    const isInOrder = parts.inOrderBytes >= SEARCH_BYTES / 4
+    for (const one of missing.sort((one, other) => one.offset - other.offset)) {
+      if (!isMissing(one)) continue
+      // Without locations that work, the jobs that follow are the best guess.
+      const wasLocated = isLocated(one)
+      const keeps = (record: Scanned): boolean => isInOrder || wasLocated || record.place === undefined
+      let bytes = 0
+      const visit = (record: Scanned): void => {
+        if (bytes === 0 && keeps(record)) parts.makeRoom()
+        bytes += record.bytes
+        this.#visit(table, parts, record, byJob, keeps(record) ? one.job : Number.POSITIVE_INFINITY)
+      }
+      await this.#scanner.scan(one.offset, end, isInOrder ? SCAN_BYTES : SEARCH_BYTES, { visit, onDamage() {} })
+      one.found ??= null
+      const isWasteful = !isInOrder && !wasLocated && isLocated(one) && bytes < SCAN_BYTES / 2 && one.bytes < bytes / 4
+      if (isWasteful)
+        await this.#survey(end, (record) => this.#visit(table, parts, record, byJob, Number.POSITIVE_INFINITY))
+    }
+  }
+
+  /** Scattered searches overlap, and each has to find its batch first. If they go on, as after a restart, one pass over the log is cheaper. */
+  async #survey(end: number, visit: (record: Scanned) => void): Promise<void> {
+    this.#records.isFresh = true
+    for (let steps = Math.min(++this.#misses >> 2, SURVEY_STEPS_MAX); steps > 0; steps--) {
+      const from = Math.max(this.#surveyedTo, this.#log.first)
+      if (from < end) this.#surveyedTo = await this.#scanner.scan(from, end, SCAN_BYTES, { visit, onDamage() {} })
+    }
+  }
+
+  /** Notes the locations in a record or an entry, decodes what is wanted, and caches the parts of the jobs after `keepsAfter`. */
+  #visit(table: JobTable, parts: Parts, record: Scanned, byJob: Map<number, Wanted>, keepsAfter: number): void {
+    const { offset, region } = record
+    const note = (kind: Parts, job: number, from: number, to: number, row?: Row): void => {
+      const slot = table.slotOf(job)
+      const isCurrent = slot >= 0 && table.double(slot, kind.offsetField) === offset
+      if (isCurrent) kind.locations.set(slot, record, from, to)
+      if (kind !== parts) return
+      const one = byJob.get(job)
+      // An entry in flight may have moved the job since the call.
+      const isWanted = one?.offset === offset
+      if (!isWanted && !(isCurrent && job > keepsAfter && !parts.isFull)) return
+      const found = row === undefined ? record.job(true)[0] : ownPart(row, parts.inRow)
+      if (isWanted) one.found = found
+      else parts.keep(parts.of(table, slot, found))
+    }
+    if (!record.isEntry) return note(this.#records, offset, record.at, record.parts.next)
+    const { keyAt, keyLength } = record.parts
+    visitRows(region.view(keyAt, keyLength), (row, from, to) => {
+      for (const kind of this.#both) if (row[kind.inRow] != null) note(kind, row[0], keyAt + from, keyAt + to, row)
+    })
+  }
+}
+
+/** The next jobs in the table. If the order changes, no more has been read in vain than was used. */
+function aheadOf(table: JobTable, parts: Parts): Wanted[] {
+  const ahead: Wanted[] = []
+  let left = Math.min(parts.inOrderBytes, AHEAD_BYTES)
+  for (let slot = parts.nextSlot; slot < table.slotsEnd && table.stateOf(slot) !== FREE; slot++) {
+    const next = parts.of(table, slot)
+    left -= next.bytes
+    if (left < 0 || !isMissing(next) || !parts.locations.has(slot, next.offset)) break
+    if (ahead.push(next) * CACHED_OVERHEAD_BYTES >= CACHE_BYTES / 4) break
+  }
+  return ahead
+}
+
+/** Copies the views in a row. */
+function ownPart([, , , , , , note, copy]: Row, index: 6 | 7): Part {
+  if (index === 6) return note && !Array.isArray(note) ? Buffer.from(note) : note!
+  const [id, timestampMs, headers, value] = copy!
+  return [id, timestampMs, headers && Buffer.from(headers), value && Buffer.from(value)]
+}
