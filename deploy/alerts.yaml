@@ -57,6 +57,10 @@ groups:
         expr: max by (job, queue) (walrus_queue_waiting_seconds) > 600 unless max by (job, queue) (walrus_queue_paused) == 1
         annotations:
           summary: "A job of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
+      - alert: WalrusQueueNearlyFull
+        expr: max by (job, queue) (walrus_queue_index_ratio) > 0.75
+        annotations:
+          summary: "{{ $labels.queue }} has {{ $value | humanizePercentage }} of the jobs at which adds are refused. See 'Jobs wait or fail' in docs/operating/runbook.md."
       - alert: WalrusTransactionsStalled
         expr: max by (job, topic) (walrus_transactions_stalled_seconds) > 60
         for: 2m

@@ -36,6 +36,25 @@ async function showsAndChanges(application: Walrus, ...place: string[]): Promise
   expect(await queue.result('failed')).toBe('printed')
 }
 
+test('a cancelled job whose handler hangs does not look untouched', async () => {
+  const dir = temporaryDirectory()
+  const application = await Walrus.open(dir, { shared: true })
+  onTestFinished(() => application.close())
+  const queue = await application.queue('imports')
+  const finish = await new Promise<(result: unknown) => void>((onStarted) => {
+    queue.work(() => new Promise(onStarted))
+    void queue.add({}, { id: 'hung' })
+  })
+  const { text } = commandsOn('--dir', dir)
+  expect(await queue.get('hung')).not.toHaveProperty('isCancelling')
+  await text('queue cancel imports hung')
+  expect(await queue.get('hung')).toMatchObject({ state: 'running', isCancelling: true })
+  for (const line of ['queue get imports hung', 'queue jobs imports running'])
+    expect(await text(line)).toContain('cancelled, but its handler has not ended')
+  finish(undefined)
+  await expect(queue.result('hung')).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
+})
+
 test('it joins a shared log', async () => {
   const dir = temporaryDirectory()
   const application = await Walrus.open(dir, { shared: true })

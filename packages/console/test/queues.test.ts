@@ -105,6 +105,18 @@ test('clearing spares the jobs that were added after its preview', async () => {
   expect(await queue.list('waiting')).toMatchObject([{ input: 2 }])
 })
 
+test('clearing spares the jobs that have entered its state after its preview', async () => {
+  const { walrus } = await openLog()
+  const queue = await walrus.queue('q')
+  const { run } = await openConsole(walrus)
+  await queue.addAll(['early', 'late'].map((id) => ({ id, input: id })))
+  await queue.cancel('early')
+  const { end, countedAt } = await run('queue', { queue: 'q' })
+  await queue.cancel('late')
+  expect(await run('clearQueue', { queue: 'q', state: 'cancelled', end, countedAt })).toEqual({ cleared: 1 })
+  expect(await queue.list('cancelled')).toMatchObject([{ id: 'late' }])
+})
+
 test('a queue that fails is reported, and hides no other', async () => {
   const { walrus } = await openLog()
   const [broken] = [await walrus.queue('broken'), await walrus.queue('sound')]

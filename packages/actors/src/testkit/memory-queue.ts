@@ -16,6 +16,7 @@ export class MemoryQueues {
     // There is one process, so the workers of an earlier service have died with it.
     isGone: () => true,
     onFailed: (what, error) => processWarning(`${what} has failed: ${error.message}`, 'WALRUS_QUEUE_FAILED'),
+    onWarning: (message) => processWarning(message, 'WALRUS_QUEUE_FULL'),
   })
   #turnMs = QUEUE_TICK_MS
   #isKilled = false

@@ -114,3 +114,20 @@ test("a worker ends when a plain log's writer has failed for good", async () => 
   refuse(queue, 'take', 'WRITER_FAILED')
   await expectRefusal(queue.work(() => {}).closed, 'WRITER_FAILED')
 })
+
+test('once the service has said that the queue is full, adds are refused until it has room', () =>
+  withTestKit(async (kit) => {
+    const queue = await kit.walrus.queue('jobs')
+    const { control } = queue.topic.parts.client
+    const ask = control.queue.bind(control)
+    const full = vi.spyOn(control, 'queue').mockImplementation(async (request) => {
+      const answer = await ask(request)
+      return request.op === 'areNew' ? [...(answer as boolean[]), false] : answer
+    })
+    expect(await queue.add(1, { id: 'last' })).toEqual({ id: 'last', isNew: true })
+    await expectRefusal(queue.add(2), 'RESOURCE_EXHAUSTED')
+    await expectRefusal(queue.addAll([{ input: 3 }]), 'RESOURCE_EXHAUSTED')
+    full.mockRestore()
+    await queue.add(4)
+    expect((await queue.list('waiting')).map(({ input }) => input)).toEqual([1, 4])
+  }))

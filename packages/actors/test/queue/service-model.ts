@@ -27,8 +27,8 @@ const DEFAULTS: QueueSettings = {
   keepMax: 100_000,
   isPaused: false,
 }
-/** A start may be this much early, after one that was late. */
-const RATE_SLACK_MS = 11
+/** A backlog makes up for 250 ms of its rate, and stored times are rounded. */
+const RATE_SLACK_MS = 251
 
 export interface Job {
   readonly number: number
@@ -93,6 +93,7 @@ export class ServiceModel {
   #offer: Offer | null = null
   /** The start that the last entry's offer has promised. */
   #promised: [job: number, lease: string] | undefined
+  /** The time of the last start in the earliest schedule that explains all of them. */
   #lastStartMs = Number.NEGATIVE_INFINITY
   /** By waiting line: the other lines of its priority that have had a turn since its own. */
   readonly #passedBy = new Map<string, Set<string>>()
@@ -264,7 +265,7 @@ export class ServiceModel {
     const isRateKept = before.ratePerSecond === ratePerSecond && !this.wasClockSetBack && !isPaused
     for (const { timeMs } of started.sort((one, other) => one.timeMs - other.timeMs)) {
       if (isRateKept) assert(timeMs - this.#lastStartMs >= 1000 / ratePerSecond - RATE_SLACK_MS, 'the rate is exceeded')
-      this.#lastStartMs = timeMs
+      this.#lastStartMs = isRateKept ? Math.max(timeMs, this.#lastStartMs + 1000 / ratePerSecond) : timeMs
     }
     for (const job of chosen.filter(({ crashes }) => crashes !== SUSPECT_CRASHES)) {
       const isReady = (other: Job): boolean =>
@@ -325,6 +326,9 @@ export class ServiceModel {
     const isDue = job.state === 'delayed' && sent.state === 'waiting' && job.timeMs <= this.dateMsMax
     const isUndue = job.state === 'waiting' && sent.state === 'delayed' && this.wasClockSetBack
     const attempts = job.tries + Number(job.state === 'running' || job.state === 'done')
+    // A reader foresees that the wait of an overdue job counts from its timestamp.
+    const isOverdue = !this.jobs.has(job.number) && job.timeMs < job.addedMs - 1000
+    const timeMs = isOverdue && sent.timeMs === job.addedMs ? job.addedMs : job.timeMs
     assert.deepEqual(
       [
         sent.job,
@@ -334,7 +338,7 @@ export class ServiceModel {
         noteText(sent.note),
         sent.isNoteLost,
       ],
-      [job.number, job.state, attempts, job.timeMs, job.note, false],
+      [job.number, job.state, attempts, timeMs, job.note, false],
     )
   }
 

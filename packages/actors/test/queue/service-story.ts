@@ -212,8 +212,8 @@ export class ServiceStory implements Stage {
           `the outcome of job ${job} is not durable`,
         )
     if (request.op !== 'areNew') return
-    for (const [index, isNew] of (answer as (boolean | null)[]).entries()) {
-      const offset: number = request.offsets[index]
+    for (const [index, offset] of request.offsets.entries()) {
+      const isNew = (answer as (boolean | null)[])[index]
       if (isNew === null) continue
       assert.equal(isNew, this.#verdicts.get(offset) ?? isNew, `the verdict on record ${offset} has changed`)
       this.#verdicts.set(offset, isNew)

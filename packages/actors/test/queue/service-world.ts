@@ -47,6 +47,7 @@ export class ServiceWorld {
   readonly random: Random
   /** What the services have reported, apart from simulated errors. */
   readonly failures: Error[] = []
+  readonly warnings: string[] = []
   /** How often a service has opened the log. */
   opens = 0
   /** The end of the last append that asked for a sync. */
@@ -140,6 +141,7 @@ export class ServiceWorld {
           if (!life.isOver && (systemErrorCode(error) !== 'ASK_TIMEOUT' || error.message !== outage().message))
             this.failures.push(error)
         },
+        onWarning: (message) => void this.warnings.push(message),
         ...this.#options,
       }),
     }

@@ -11,6 +11,7 @@ export const STATES = ['waiting', 'delayed', 'running', 'done', 'failed', 'cance
 
 /** How much of a job's input a terminal shows after a long id. */
 const REST_COLUMNS_MIN = 20
+const CANCELLING = 'cancelled, but its handler has not ended'
 
 /** The table of counts, followed by what the numbers do not show. */
 export function queuesLines(queues: readonly QueueDescription[], stdout: Output): string[] {
@@ -55,7 +56,8 @@ const inputText = ({ input, isDamaged }: ShownJob): string =>
 export function jobLine(job: ShownJob, { isTerminal, columns = 120 }: Output): string {
   const { id, attempts, error, finishedAt, startedAt, dueAt, addedAt } = job
   const head = printable(`${id}  ${timeText(finishedAt ?? startedAt ?? dueAt ?? addedAt)}  attempts ${attempts}  `)
-  const rest = `${error === undefined ? '' : `(${error})  `}${inputText(job)}`
+  const remark = job.isCancelling ? CANCELLING : error
+  const rest = `${remark === undefined ? '' : `(${remark})  `}${inputText(job)}`
   return head + fitToLine(rest, { isTerminal, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
 }
 
@@ -63,7 +65,7 @@ export function jobLines(job: ShownJob): string[] {
   const { id, state, attempts, tenant, priority, progress, result, error, stack } = job
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : timeText(ms))
   const facts = {
-    ...{ id, state, attempts, tenant, priority },
+    ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, attempts, tenant, priority },
     ...{ added: time(job.addedAt), due: time(job.dueAt), started: time(job.startedAt), finished: time(job.finishedAt) },
     ...{ input: inputText(job), progress: progress && shownText(progress), result: result && shownText(result), error },
     damaged: job.isDamaged && "yes; run 'walrus verify'",

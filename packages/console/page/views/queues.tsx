@@ -27,6 +27,8 @@ import { href, type Params, submitTo } from '../route.js'
 import { Tabs } from './topic.js'
 
 type State = ShownJob['state']
+
+const CANCELLING = 'cancelled, but its handler has not ended'
 type Queue = OutputOf<'queue'>
 
 const POLL_MS = 2000
@@ -114,7 +116,7 @@ function PauseAction({ queue, isPaused }: Queue): JSX.Element {
 }
 
 async function planClear(queue: string, state: InputOf<'clearQueue'>['state']): Promise<Plan> {
-  const { counts, end } = await call('queue', { queue })
+  const { counts, end, countedAt } = await call('queue', { queue })
   if (counts[state] === 0) return { effect: `No job is ${state} any more.` }
   return {
     effect: (
@@ -123,7 +125,7 @@ async function planClear(queue: string, state: InputOf<'clearQueue'>['state']): 
         free. This cannot be undone.
       </p>
     ),
-    run: async () => `Cleared ${counted((await call('clearQueue', { queue, state, end })).cleared, 'job')}.`,
+    run: async () => `Cleared ${counted((await call('clearQueue', { queue, state, end, countedAt })).cleared, 'job')}.`,
   }
 }
 
@@ -160,6 +162,7 @@ function Jobs({ topic, state }: { topic: string; state: State }): JSX.Element {
               <Time key="time" ms={job.finishedAt ?? job.startedAt ?? job.dueAt ?? job.addedAt} isRelative />,
               count(job.attempts),
               <span key="input" class="stack">
+                {job.isCancelling && <Badge tone="warning">{CANCELLING}</Badge>}
                 <JobPreview job={job} />
               </span>,
               <JobActions key="actions" topic={topic} job={job} />,
@@ -311,7 +314,7 @@ function Job({ job }: { job: ShownJob }): JSX.Element {
             [
               'State',
               <Badge key="state" tone={STATES[state][0]}>
-                {state}
+                {job.isCancelling ? `${state}: ${CANCELLING}` : state}
               </Badge>,
             ],
             ['Attempts', count(attempts)],

@@ -18,6 +18,8 @@ export interface QueueDescription extends Omit<QueueStats, 'workers'> {
   oldestRunning?: { id: string | null; startedAt: number; host: string | null; pid: number | null } | undefined
   /** The jobs that were added below this offset are counted. */
   end: number
+  /** When they were counted, on the service's clock. */
+  countedAt?: number | undefined
 }
 
 const LOOK = { prefersWriter: true } as const
@@ -83,14 +85,16 @@ export const QUEUE_OPERATIONS = {
     await (await existingQueue(walrus, input.queue))[input.isPaused ? 'pause' : 'resume']({ signal })
     return { isPaused: input.isPaused }
   }),
-  /** `end` is from a description, and spares the jobs that were added since. */
+  /** `end` and `countedAt` are from a description, and spare the jobs that it has not counted in that state. */
   clearQueue: operation(
     CHANGE,
-    { queue: text, state: z.enum(CLEARABLE), end: whole.optional() },
-    async ({ walrus, signal }, { queue: name, state, end }) => {
+    { queue: text, state: z.enum(CLEARABLE), end: whole.optional(), countedAt: whole.optional() },
+    async ({ walrus, signal }, { queue: name, state, end, countedAt = null }) => {
       const queue = await existingQueue(walrus, name)
       return {
-        cleared: await (end === undefined ? queue.clear(state, { signal }) : queue.clearBefore(state, end, { signal })),
+        cleared: await (end === undefined
+          ? queue.clear(state, { signal })
+          : queue.clearCounted(state, end, countedAt, { signal })),
       }
     },
   ),
@@ -117,7 +121,7 @@ async function existingQueue(walrus: Walrus, name: string): Promise<JobQueue> {
 }
 
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
-  const { stats, settings, workers, oldestRunning: oldest, seen } = await queue.status({ signal })
+  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs } = await queue.status({ signal })
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
   return {
     ...stats,
@@ -125,5 +129,6 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
     workers: walrus.isReadOnly ? undefined : workers.map(({ id: _id, ...worker }) => worker),
     oldestRunning: oldest ? { id: oldest.id, startedAt: oldest.startedMs, host, pid } : undefined,
     end: seen,
+    countedAt: nowMs && Math.floor(nowMs),
   }
 }

@@ -2,7 +2,7 @@
 
 import { systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import { withinDeadline } from '../../runtime/deadline.js'
-import type { QueueRequest, SentStatus } from './queue.js'
+import { JOBS_MAX, type QueueRequest, type SentStatus } from './queue.js'
 import type { QueueStats } from './stats.js'
 
 /** A queue that replays its log, or has no leader, must not delay the other metrics for longer. */
@@ -35,9 +35,18 @@ export const QUEUE_METRICS: readonly QueueMetric[] = [
   gauge('walrus_queue_waiting_seconds', 'Age of the oldest waiting job', 'waitingSeconds'),
   gauge('walrus_queue_workers', 'Workers in all processes', 'workers'),
   gauge('walrus_queue_paused', '1 if the queue is paused', 'isPaused'),
+  {
+    name: 'walrus_queue_index_ratio',
+    help: 'Jobs as a share of the limit at which adds are refused',
+    of: ({ queue, counts }) => [
+      { value: Object.values(counts).reduce((sum, count) => sum + count) / JOBS_MAX, labels: { queue } },
+    ],
+  },
 ]
 
-export function queueStatsOf(queue: string, status: SentStatus, nowMs: number): QueueStats {
+/** `ownMs` is this process's time, which counts only if the service does not report its own. */
+export function queueStatsOf(queue: string, status: SentStatus, ownMs: number): QueueStats {
+  const nowMs = status.nowMs ?? ownMs
   const [waiting, delayed, running, done, failed, cancelled] = status.counts
   return {
     queue,

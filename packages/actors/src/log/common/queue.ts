@@ -37,10 +37,15 @@ export const RESULT_BYTES_MAX = 1024 * 1024
 export const PROGRESS_BYTES_MAX = 1024
 /** The limit on a worker's `parallel`, and on the jobs that one request names, lists or clears. */
 export const REQUEST_JOBS_MAX = 10_000
-/** Later jobs wait in the log until there is room in the index. */
-export const INDEXED_JOBS_MAX = 2_000_000
+/** With so many jobs, finished ones included, `add` is refused. */
+export const JOBS_MAX = 2_000_000
+/** Leaves room for the jobs of callers that have yet to learn of the limit. Later jobs wait in the log until there is room in the index. */
+export const INDEXED_JOBS_MAX = 1.05 * JOBS_MAX
 /** The limit on `keepMax`. With it, finished jobs alone never fill the index. */
 export const KEPT_JOBS_MAX = 500_000
+
+export const fullQueueRemedy = (topic: string): string =>
+  `Add workers, lower keepMax, or remove jobs with 'walrus queue clear ${topic} STATE'`
 
 export interface QueueSettings {
   concurrency: number
@@ -107,6 +112,8 @@ export interface SentJob {
   note: JobNote
   /** Whether the note is damaged. */
   isNoteLost: boolean
+  /** Whether it still runs, although it was cancelled. 0.7.0 omits it. */
+  isCancelling?: boolean
 }
 
 export interface SentCounts {
@@ -119,6 +126,8 @@ export interface SentCounts {
 
 export interface SentStatus extends SentCounts {
   settings: QueueSettings
+  /** The time of the counts. 0.7.0 omits it. */
+  nowMs?: number
   /** Whether further jobs wait in the log, because the index is full. */
   isFull: boolean
   /** When the job that has waited longest became ready. */
@@ -140,7 +149,7 @@ export interface QueueCalls {
   /** The worker will never start the jobs of this take. */
   withdraw: [{ worker: number; sequence: number }, null]
   leave: [{ worker: number; isCrash: boolean }, null]
-  /** For each offset, whether its record became a job. Null if that is not known. */
+  /** For each offset, whether its record became a job. Null if that is not known. A further `false` follows if the queue has `JOBS_MAX` jobs. */
   areNew: [{ offsets: number[] }, (boolean | null)[]]
   get: [{ id: string }, SentJob | null]
   /** Waits a limited time for the job to finish, and then answers `'again'`. `caller` is a random id. */
@@ -156,6 +165,10 @@ export interface QueueCalls {
   list: [{ state: ListedState; limit: number; after: number | null }, SentJob[]]
   /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
   clear: [{ state: JobState; before: number }, number]
+  /** Like `clear`, but only for the jobs that a status with this `seen` and `nowMs` has counted. 0.7.0 lacks it. */
+  clearCounted: [{ state: JobState; before: number; countedMs: number | null }, number]
+  /** The service's time. It needs no replay. 0.7.0 lacks it. */
+  clock: [object, number]
   settings: [object, QueueSettings]
   configure: [{ settings: Partial<QueueSettings> }, null]
 }
@@ -170,7 +183,7 @@ export const isQueuePoll = ({ op }: { op: string }): boolean => op === 'take' ||
 
 /** The requests whose outcome matters to the application if it is unknown. */
 export const isQueueChange = ({ op }: { op: string }): boolean =>
-  op === 'cancel' || op === 'retry' || op === 'clear' || op === 'configure'
+  op === 'cancel' || op === 'retry' || op === 'clear' || op === 'clearCounted' || op === 'configure'
 
 /** Asks the process's relay to keep a worker alive. It is answered when the worker has left. `wordAt` is -1 if the worker has no word. */
 export interface AttendRequest extends ScheduleTarget {
@@ -227,6 +240,8 @@ export interface QueuePort {
   readonly pollMs?: number | undefined
   /** Reports a failure of a service, or damage that it has skipped. */
   onFailed(what: string, error: Error): void
+  /** Reports that a queue is about to run out of room, or has. */
+  onWarning(message: string): void
   /** Lets simulations lower the thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
   readonly sooner?: ((amount: number) => number) | undefined
   /** Lets simulations lower `INDEXED_JOBS_MAX`. */

@@ -139,21 +139,26 @@ export class JobQueue<In = unknown, Out = unknown> {
     return this.#ask<Op>(operation, options)
   }
 
-  /** Adds a job, and resolves once it is stored. If it rejects with `UNKNOWN_OUTCOME`, add it again with the same `id`. */
+  /**
+   * Adds a job, and resolves once it is stored. If it rejects with `UNKNOWN_OUTCOME`, add it again with the same `id`. Rejects with
+   * `RESOURCE_EXHAUSTED` while the queue has two million jobs.
+   */
   async add(input: In, options?: AddOptions): Promise<AddedJob> {
     const checked = options === undefined ? NO_OPTIONS : checkAddOptions(options)
     if (checked.cron !== undefined || checked.everyMs !== undefined) return this.#addRecurring(input, checked)
     if (checked.timeZone !== undefined) throw invalidOption('timeZone', 'omitted without cron', checked.timeZone)
+    const preparing = this.#service.maybePrepareAdd(checked.afterMs !== undefined)
+    if (preparing !== undefined) await unlessAborted(checked.signal, preparing)
     return this.#append(input, checked, checked.signal)
   }
 
   async #append(input: In, job: JobOptions, signal: AbortSignal | undefined): Promise<AddedJob> {
     const { at, afterMs, id = simulation.uuid() ?? randomUUID() } = job
-    const dueMs = afterMs === undefined ? at : Date.now() + afterMs
+    const dueMs = afterMs === undefined ? at : Date.now() + this.#service.skewMs + afterMs
     const headers = headersOf(job, dueMs === undefined ? undefined : Math.ceil(Number(dueMs)))
     const { offset } = await this.topic.append(input, { key: id, headers, signal })
     if (job.id !== undefined) return { id, isNew: await unlessAborted(signal, this.#service.isNew(offset)) }
-    const indexing = this.#service.noteAdded()
+    const indexing = this.#service.noteAdded(offset)
     if (indexing !== undefined) await unlessAborted(signal, indexing)
     return { id, isNew: true }
   }
@@ -186,6 +191,8 @@ export class JobQueue<In = unknown, Out = unknown> {
       if (3 * prepared.length > INPUT_BYTES_MAX && preparedBytes(prepared) > INPUT_BYTES_MAX)
         throw new WalrusError('RECORD_TOO_LARGE', `a job's input may have ${INPUT_BYTES_MAX} bytes; store it elsewhere`)
     }
+    const preparing = this.#service.maybePrepareAdd(checked.some(({ afterMs }) => afterMs !== undefined))
+    if (preparing !== undefined) await unlessAborted(signal, preparing)
     return Promise.all(checked.map((job) => this.#append(job.input as In, job, signal)))
   }
 
@@ -231,9 +238,10 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /** Counts the jobs in each state, including all that were added before the call. */
   async counts(options?: CallOptions): Promise<JobCounts> {
-    const { counts, isPaused } = await this.#ask({ op: 'counts' }, options)
-    const [waiting, delayed, running, done, failed, cancelled] = counts
-    return { waiting, delayed, running, done, failed, cancelled, isPaused }
+    const sent = await this.#ask({ op: 'counts' }, options)
+    const [waiting, delayed, running, done, failed, cancelled] = sent.counts
+    this.#service.noteCounts(sent)
+    return { waiting, delayed, running, done, failed, cancelled, isPaused: sent.isPaused }
   }
 
   /** Lists the jobs in one state. Unfinished jobs begin with the one that was added first, and finished ones with the one that was added last. */
@@ -302,17 +310,35 @@ export class JobQueue<In = unknown, Out = unknown> {
   /** Removes the jobs in one state that were added before the call, and frees their ids. Resolves to their number. */
   async clear(state: Exclude<JobState, 'running'>, options?: CallOptions): Promise<number> {
     checkState(state, CLEARABLE)
-    return this.clearBefore(state, (await this.#change({ op: 'counts' }, options)).seen, options)
+    const { seen: before } = await this.#change({ op: 'counts' }, options)
+    return this.#clearAll({ op: 'clear', state, before }, options)
   }
 
   /**
-   * `before` is the `seen` of an earlier status.
+   * Removes only jobs that an earlier status has counted in this state. `before` and `countedMs` are its `seen` and `nowMs`.
    *
    * @internal
    */
-  async clearBefore(state: Exclude<JobState, 'running'>, before: number, options?: CallOptions): Promise<number> {
+  clearCounted(
+    state: Exclude<JobState, 'running'>,
+    before: number,
+    countedMs: number | null,
+    options?: CallOptions,
+  ): Promise<number> {
+    return this.#clearAll({ op: 'clearCounted', state, before, countedMs }, options).catch(async (error) => {
+      // The service of 0.7.0 cannot tell which jobs were counted, unless nothing has been written since.
+      if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
+      if ((await this.#ask({ op: 'counts' }, options)).seen !== before) throw error
+      return this.#clearAll({ op: 'clear', state, before }, options)
+    })
+  }
+
+  async #clearAll(
+    operation: QueueOperation<'clear' | 'clearCounted'>,
+    options: CallOptions | undefined,
+  ): Promise<number> {
     for (let total = 0; ; ) {
-      const count = await this.#change({ op: 'clear', state, before }, options)
+      const count = await this.#change<'clear' | 'clearCounted'>({ ...operation }, options)
       if (count === 0) return total
       total += count
     }

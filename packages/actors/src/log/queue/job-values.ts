@@ -64,6 +64,7 @@ export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `
   const info: JobInfo<In, Out> = { id, state, input, priority, attempts, addedAt }
   if (tenant !== undefined) info.tenant = tenant
   if (state !== 'waiting') info[TIME_NAMES[state]] = timeMs
+  if (sent.isCancelling) info.isCancelling = true
   if (progress !== null) info.progress = unpack(progress)
   if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
   else if (note !== null) info.result = maybeDecode(codec, note) as Out

@@ -1,5 +1,5 @@
 import { threadId } from 'node:worker_threads'
-import { randomId, systemErrorCode, unlessAborted } from '@walrus-log/core'
+import { randomId, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { HostPlace } from '../client/group-messages.js'
@@ -7,11 +7,23 @@ import type { LogClient } from '../client/log-client.js'
 import { isOutage, pauseForStore } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { RelayPort } from '../client/relay-port.js'
-import { type QueueAnswer, type QueueOp, type QueueOperation, REQUEST_JOBS_MAX, type SentJob } from '../common/queue.js'
+import {
+  fullQueueRemedy,
+  JOBS_MAX,
+  type QueueAnswer,
+  type QueueOp,
+  type QueueOperation,
+  REQUEST_JOBS_MAX,
+  type SentCounts,
+  type SentJob,
+} from '../common/queue.js'
 import type { OpenConsumer } from '../groups/group-client.js'
 
 /** A service that nobody calls does not run. After so many adds it is called anyway, so that a takeover finds few that it has not indexed. */
 const UNASKED_MAX = 4096
+
+/** For how long an answer about the service's clock, or about the queue's room, is trusted. */
+const TRUSTED_MS = 10_000
 
 type Verdict = [offset: number, resolve: (isNew: boolean | undefined) => void]
 
@@ -24,6 +36,13 @@ export class QueueClient {
   #verdicts: Verdict[] = []
   #unasked = 0
   #indexing: Promise<unknown> | undefined
+  /** Whether the queue had `JOBS_MAX` jobs at the last answer, and when it was last asked. */
+  #isFull = false
+  #askedMs = Number.NEGATIVE_INFINITY
+  /** How far the service's clock is ahead of this host's, and when that was measured. */
+  skewMs = 0
+  #skewAtMs = Number.NEGATIVE_INFINITY
+  #preparing: Promise<void> | undefined
   /** The calls of `finished` that are still wanted. */
   #waits = 0
   #hasAbortedWaits = false
@@ -66,19 +85,73 @@ export class QueueClient {
   readonly #askVerdicts = (): void => {
     const verdicts = this.#verdicts.splice(0, REQUEST_JOBS_MAX)
     if (this.#verdicts.length > 0) queueMicrotask(this.#askVerdicts)
-    this.#unasked = 0
     const settle = (answers: (boolean | null)[]): void => {
       for (const [index, [, resolve]] of verdicts.entries()) resolve(answers[index] ?? undefined)
     }
-    this.ask({ op: 'areNew', offsets: verdicts.map(([offset]) => offset) }).then(settle, () => settle([]))
+    this.#areNew(verdicts.map(([offset]) => offset)).then(settle, () => settle([]))
+  }
+
+  async #areNew(offsets: number[]): Promise<(boolean | null)[]> {
+    this.#unasked = 0
+    const answers = await this.ask({ op: 'areNew', offsets })
+    this.#isFull = answers.length > offsets.length
+    return answers
+  }
+
+  noteCounts({ counts }: SentCounts): void {
+    this.#isFull = counts.reduce((sum, count) => sum + count) >= JOBS_MAX
+  }
+
+  /**
+   * Returns a promise if an add must first ask the service whether there is room, or what time it is. The adds that follow wait too, so that
+   * they keep their order. Rejects with `RESOURCE_EXHAUSTED` if the queue is full.
+   */
+  maybePrepareAdd(needsClock: boolean): Promise<void> | undefined {
+    const asksClock = needsClock && this.client.isInCluster && Math.abs(Date.now() - this.#skewAtMs) > TRUSTED_MS
+    if (!asksClock && (!this.#isFull || this.#preparing !== undefined)) return this.#preparing
+    if (asksClock) this.#skewAtMs = Date.now()
+    const preparing = Promise.all([
+      this.#preparing,
+      asksClock && this.#measureSkew(),
+      this.#isFull && this.#requireRoom(),
+    ])
+      .then(() => {})
+      .finally(() => {
+        if (this.#preparing === preparing) this.#preparing = undefined
+      })
+    this.#preparing = preparing
+    return preparing
+  }
+
+  /** Clocks that agree within the round trip count as equal. */
+  async #measureSkew(): Promise<void> {
+    const sentMs = Date.now()
+    try {
+      const serviceMs = await this.ask({ op: 'clock' })
+      this.skewMs = serviceMs - Math.min(Math.max(serviceMs, sentMs), Date.now())
+    } catch (error) {
+      if (systemErrorCode(error) === 'UNKNOWN_MESSAGE') return
+      this.#skewAtMs = Number.NEGATIVE_INFINITY
+      throw error
+    }
+  }
+
+  async #requireRoom(): Promise<void> {
+    await this.#areNew([])
+    if (!this.#isFull) return
+    const { name } = this.place.config
+    const message = `queue ${name} has ${JOBS_MAX} jobs, which is the limit, so nothing was added. ${fullQueueRemedy(name)}`
+    throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
   /** Call when a job has been added without `isNew`. Now and then it returns a promise, which keeps the caller from outrunning the service. */
-  noteAdded(): Promise<unknown> | undefined {
-    if (++this.#unasked < UNASKED_MAX || this.client.isClosed) return undefined
+  noteAdded(offset: number): Promise<unknown> | undefined {
+    // A queue with fewer records cannot be full.
+    const mayBeFull = offset >= JOBS_MAX && Math.abs(Date.now() - this.#askedMs) > TRUSTED_MS
+    if ((++this.#unasked < UNASKED_MAX && !mayBeFull) || this.client.isClosed) return undefined
     const previous = this.#indexing
-    this.#unasked = 0
-    this.#indexing = this.ask({ op: 'areNew', offsets: [] }).catch(() => {})
+    this.#askedMs = Date.now()
+    this.#indexing = this.#areNew([]).catch(() => {})
     return previous
   }
 

@@ -43,7 +43,7 @@ export type JobOptions = {
   priority?: number | undefined
   /** The earliest start, as a date or in milliseconds since 1970. Default: now. */
   at?: Date | number | undefined
-  /** The earliest start, in milliseconds from now. Not with `at`. Default: 0. */
+  /** The earliest start, in milliseconds from now, on the clock of the queue's service. Not with `at`. Default: 0. */
   afterMs?: number | undefined
   /** Up to 100 delays between attempts, in milliseconds. Default: the worker's `retryMs`. */
   retryMs?: readonly number[] | undefined
@@ -114,6 +114,8 @@ export interface JobInfo<In = unknown, Out = unknown> {
   id: string
   /** Its state. */
   state: JobState
+  /** True if it was cancelled, and is `running` only because its handler has not ended yet. */
+  isCancelling?: boolean | undefined
   /** What was added. Undefined if it is damaged or cannot be decoded. */
   input: In
   /** Its tenant, if it has one. */

@@ -50,6 +50,7 @@ const sees = (rights: Rights, name: string): boolean => hasTopicRight(rights, 'd
 
 export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
   settings: 'describe',
+  clock: 'describe',
   areNew: 'produce',
   cancel: 'produce',
   take: 'consume',
@@ -67,6 +68,7 @@ export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
   configure: 'admin',
   retry: 'admin',
   clear: 'admin',
+  clearCounted: 'admin',
 }
 
 export const RIGHTS_TABLE: Table = {

@@ -94,6 +94,7 @@ export class QueueApi implements Part {
       onFailed(what, error) {
         if (!EXPECTED.test(systemErrorCode(error))) onFailed(partition, `${what} has failed: ${error.message}`)
       },
+      onWarning: (message) => onFailed(partition, message),
       sooner: machine.sooner?.bind(machine),
     })
     const { number } = catalog.chains.get(partition)!.at(-1)!
@@ -167,7 +168,7 @@ export class QueueApi implements Part {
 
 /**
  * A heartbeat's answer must not wait, because the service counts the time until the next one. Whether a record became a job follows from the
- * committed log alone.
+ * committed log alone, and the time from no log.
  */
 const needsNewestLease = ({ op }: QueueRequest, answer: unknown): boolean =>
-  op === 'areNew' ? (answer as unknown[]).includes(null) : op !== 'beat'
+  op === 'areNew' ? (answer as unknown[]).includes(null) : op !== 'beat' && op !== 'clock'

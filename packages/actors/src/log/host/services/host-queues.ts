@@ -2,6 +2,7 @@
 
 import { backoffMs, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../../../runtime/due-alarm.js'
+import { emitWarning } from '../../../runtime/threads/thread-warnings.js'
 import { setImmediate, sleep } from '../../../runtime/timers.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
@@ -59,6 +60,7 @@ export class HostQueues {
       openLog: (target) => this.#openLog(target),
       isGone: (worker, process) => !(isAlive?.(process) ?? (this.#relay!.has(worker) || isExpected?.(worker))),
       onFailed: host.onFailed,
+      onWarning: (words) => emitWarning({ words, code: 'WALRUS_QUEUE_FULL' }),
     })
     if (isAlive === undefined) this.#relay = new WorkerRelay(host.client.memory.words, thisMachine, this.#fromRelay)
   }

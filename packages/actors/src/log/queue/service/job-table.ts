@@ -30,6 +30,8 @@ export const TENANT = 13
 export const TRIES = 14
 /** The state, the crashes in a row, and the priority, in one byte each. */
 const FLAGS = 15
+/** In the state's byte of a waiting job that has come due. It is stored as delayed, so that a replay can tell its place from its time. */
+const CAME_DUE = 0x80
 /** The neighbours in a `JobList`, or -1. They are not stored. */
 const PREVIOUS = 16
 const NEXT = 17
@@ -70,8 +72,15 @@ export interface NewJob {
   failed?: [job: number, sequence: number] | undefined
 }
 
-/** Who runs a job. `sequence` is that of the take that was granted it. */
-export type Lease = [worker: number, process: number, sequence: number, isCancelled: boolean]
+/** A due time that is at most this much before the job was added is left as it is, which saves a row. */
+const PAST_MS = 1000
+
+/** Whether the job's wait counts from `addedMs` instead of its due time. */
+export const wasDueBefore = ({ dueMs }: NewJob, addedMs: number): boolean =>
+  dueMs !== undefined && dueMs < addedMs - PAST_MS
+
+/** Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready; 0.7.0 omits it. */
+export type Lease = [worker: number, process: number, sequence: number, isCancelled: boolean, waitedMs?: number]
 
 /** The rows of some jobs, and the names of their tenants. */
 export type TablePart = [rows: Uint8Array, tenants: [index: number, name: string][]]
@@ -153,7 +162,17 @@ export class JobTable {
   }
 
   stateOf(slot: number): number {
-    return this.int(slot, FLAGS) & 0xff
+    return this.int(slot, FLAGS) & (CAME_DUE - 1)
+  }
+
+  /** The state that an entry stores. */
+  storedStateOf(slot: number): number {
+    return this.int(slot, FLAGS) & CAME_DUE ? DELAYED : this.stateOf(slot)
+  }
+
+  /** Makes a delayed job a waiting one. */
+  setCameDue(slot: number): void {
+    this.setInt(slot, FLAGS, (this.int(slot, FLAGS) & ~0xff) | WAITING | CAME_DUE)
   }
 
   crashesOf(slot: number): number {
@@ -271,6 +290,7 @@ export class JobTable {
       const at = (slot & (PAGE_ROWS - 1)) * ROW_INTS
       if ((page[at + FLAGS] & 0xff) === FREE) continue
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
+      rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
       if (index !== 0 && !tenants.has(index)) tenants.set(index, this.#tenants.get(index)!.name)
     }

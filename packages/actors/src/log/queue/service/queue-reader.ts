@@ -35,7 +35,7 @@ export class QueueReader {
     return this.#inOrder(async () => {
       checkQueueRequest(request)
       try {
-        return await this.#answer(request, await this.#follow(nowMs))
+        return await this.#answer(request, await this.#follow(nowMs), nowMs)
       } catch (error) {
         this.#replay = undefined
         throw error
@@ -104,12 +104,12 @@ export class QueueReader {
     }
   }
 
-  async #answer(request: QueueRequest, replay: QueueReplay): Promise<unknown> {
+  async #answer(request: QueueRequest, replay: QueueReplay, nowMs: number): Promise<unknown> {
     const { table } = replay
     const views = new QueueViews(table, this.#lookup, () => null)
     if (request.op === 'list') return views.list(request)
     if (request.op === 'settings') return { ...SETTINGS_DEFAULT, ...replay.head.settings }
-    if (request.op === 'counts' || request.op === 'status') return statusOf(replay, views)
+    if (request.op === 'counts' || request.op === 'status') return { ...(await statusOf(replay, views)), nowMs }
     if (request.op !== 'get') throw readOnlyError('this call of a queue')
     const idHash = hashOfId(request.id)
     let found = -1

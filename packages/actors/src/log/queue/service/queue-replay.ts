@@ -1,5 +1,16 @@
 import { INDEXED_JOBS_MAX } from '../../common/queue.js'
-import { JobTable, NOTE_AT, NUMBER, RECORD_AT, RUNNING, TIME_MS, TRIES, WAITING } from './job-table.js'
+import {
+  JobTable,
+  type NewJob,
+  NOTE_AT,
+  NUMBER,
+  RECORD_AT,
+  RUNNING,
+  TIME_MS,
+  TRIES,
+  WAITING,
+  wasDueBefore,
+} from './job-table.js'
 import { type Entry, type EntryHead, headersOf, itemsOf, newJobOf, noteBytes, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned } from './queue-records.js'
 
@@ -87,7 +98,13 @@ export class QueueReplay {
     const { offset } = record
     this.items++
     if (record.isEntry) this.#apply(record.entry(false), offset)
-    else if (offset < this.head.seen || (this.#addsUndecided && !this.isFull)) this.table.add(record.newJob())
+    else if (offset < this.head.seen) this.table.add(record.newJob())
+    else if (this.#addsUndecided && !this.isFull) this.#addUndecided(record.newJob())
+  }
+
+  /** Like `QueueState.admit`, it counts a job's wait from no earlier than its timestamp. */
+  #addUndecided(job: NewJob): void {
+    this.table.add(wasDueBefore(job, job.timestampMs) ? { ...job, dueMs: job.timestampMs } : job)
   }
 
   get isFull(): boolean {

@@ -32,6 +32,7 @@ const isBytes = (max: number) => (value: unknown) => types.isUint8Array(value) &
 const isLimit: Check = (value) => value === Number.POSITIVE_INFINITY || isWhole(1, Number.MAX_SAFE_INTEGER)(value)
 const isId = isText(ID_LENGTH_MAX)
 const isState: Check = (value) => JOB_STATES.includes(value as never)
+const isClearable: Check = (value) => isState(value) && value !== 'running'
 export const isDelay = isWithin(0, DELAY_MS_MAX) as (value: unknown) => value is number
 
 /** A worker may still list the jobs of a higher `parallel`, and as many that are ending. */
@@ -110,7 +111,9 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     limit: isWhole(1, REQUEST_JOBS_MAX),
     after: (value) => value === null || isCount(value),
   },
-  clear: { state: (value) => isState(value) && value !== 'running', before: isCount },
+  clear: { state: isClearable, before: isCount },
+  clearCounted: { state: isClearable, before: isCount, countedMs: (value) => value === null || Number.isFinite(value) },
+  clock: {},
   settings: {},
   configure: { settings: areSettings },
 }

@@ -2,18 +2,19 @@ import { assert, type Timer, WalrusError } from '@walrus-log/core'
 import { DueAlarm, type DueClock } from '../../../runtime/due-alarm.js'
 import { closedError } from '../../common/errors.js'
 import {
+  fullQueueRemedy,
   type Grant,
-  JOB_STATES,
+  JOBS_MAX,
   type QueueLog,
   type QueueOperation,
   type QueuePort,
-  REQUEST_JOBS_MAX,
   type SentCounts,
   type SentStatus,
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { pack } from '../../values/msgpack.js'
 import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { QueueClearing } from './queue-clearing.js'
 import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
@@ -28,6 +29,9 @@ const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
 const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
+
+/** The `QueueStore.fill` at which the first warning is given. */
+const WARNED_FILL = 0.75
 
 type OpenCall = Call & { reject(error: unknown): void }
 /** Makes an answer once the turn's entry is durable. */
@@ -57,12 +61,14 @@ export class QueueService {
   #log: QueueLog | undefined
   #store!: QueueStore
   #workers!: QueueWorkers
+  #clearing!: QueueClearing
   #wake: (() => void) | undefined
   #isTurnDue = true
   #tickTimer: Timer | undefined
   #pollTimer: Timer | undefined
   #ticks = 0
   #isGranting = true
+  #warnedFill = 0
   #refusal: Error | undefined
 
   constructor(port: QueuePort, target: ScheduleTarget) {
@@ -128,6 +134,7 @@ export class QueueService {
       this.#log = log
       this.#store = await QueueStore.open(log, { clock, sooner, jobsMax, onFailed, onTrimmed: this.#requestTurn })
       this.#workers = new QueueWorkers(this.#store, this.#port, clock.dateMs())
+      this.#clearing = new QueueClearing(this.#store)
       while (this.#refusal === undefined) {
         this.#isTurnDue = false
         await this.#turn()
@@ -164,7 +171,8 @@ export class QueueService {
     state.advance(nowMs)
     const answers: [Call, Answering][] = []
     for (const item of inbox) {
-      const answering = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
+      const applied = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
+      const answering = applied instanceof Promise ? await applied : applied
       if (answering !== undefined) answers.push([item as Call, answering])
     }
     if (store.isCleaningDue) await store.clean()
@@ -184,6 +192,18 @@ export class QueueService {
     }
     for (const [call, answering] of answers) call.resolve((await answering(views)) as never)
     this.#setTimers(nowMs)
+    this.#maybeWarnOfFill()
+  }
+
+  #maybeWarnOfFill(): void {
+    const { fill, state } = this.#store
+    if (fill < WARNED_FILL / 2) this.#warnedFill = 0
+    const reached = fill >= 1 ? 1 : fill >= WARNED_FILL ? WARNED_FILL : 0
+    if (reached <= this.#warnedFill) return
+    this.#warnedFill = reached
+    const { topic } = this.#target
+    const limit = `its index is ${reached === 1 ? 'full, so adds are refused' : `nearly full, and adds will be refused at ${JOBS_MAX}`}`
+    this.#port.onWarning(`queue ${topic} has ${state.table.size} jobs; ${limit}. ${fullQueueRemedy(topic)}`)
   }
 
   /** Leaves reports for the next turn if their results would make the entry too large. */
@@ -248,7 +268,9 @@ export class QueueService {
   }
 
   #answerVerdict({ request, resolve }: Call<'areNew'>): void {
-    resolve(request.offsets.map((offset) => this.#store.isNew(offset)))
+    const verdicts = request.offsets.map((offset) => this.#store.isNew(offset))
+    if (this.#store.fill >= 1) verdicts.push(false)
+    resolve(verdicts)
   }
 
   async #fillReplies(takes: readonly Take[], offered: Take | undefined): Promise<void> {
@@ -266,7 +288,7 @@ export class QueueService {
   }
 
   /** Returns undefined if the call waits. */
-  #apply(call: Call, nowMs: number): Answering | undefined {
+  #apply(call: Call, nowMs: number): Answering | undefined | Promise<Answering | undefined> {
     const { request } = call
     const { state } = this.#store
     const workers = this.#workers
@@ -303,11 +325,15 @@ export class QueueService {
       case 'counts':
         return () => this.#counts()
       case 'status':
-        return (views) => this.#status(views)
+        return (views) => this.#status(views, nowMs)
       case 'list':
         return (views) => views.list(request)
-      case 'clear':
-        return this.#clear(request)
+      case 'clear': {
+        const count = this.#clearing.clear(request)
+        return () => count
+      }
+      case 'clearCounted':
+        return this.#clearCounted(call as Call<'clearCounted'>)
     }
     return () => null
   }
@@ -322,10 +348,7 @@ export class QueueService {
       const waiting = call as Call<'result'>
       return void (this.#awaited.get(job)?.push(waiting) ?? this.#awaited.set(job, [waiting]))
     }
-    if (slot < 0 && isFull) {
-      this.#open.delete(call as OpenCall)
-      return void (call as OpenCall).reject(unindexedError(this.#target.topic))
-    }
+    if (slot < 0 && isFull) return this.#reject(call, unindexedError(this.#target.topic))
     if (request.op === 'get' || request.op === 'result')
       return (views) => views.job(table.slotOf(job), request.op === 'get')
     if (slot < 0) return () => false
@@ -340,17 +363,18 @@ export class QueueService {
     return () => job === request.job
   }
 
-  #clear({ state: name, before }: QueueOperation<'clear'>): Answering {
-    const { state } = this.#store
-    const { table } = state
-    const wanted = JOB_STATES.indexOf(name)
-    let count = 0
-    for (let slot = 0; slot < table.slotsEnd && count < REQUEST_JOBS_MAX; slot++) {
-      if (table.stateOf(slot) !== wanted || table.double(slot, NUMBER) >= before) continue
-      state.remove(slot)
-      count++
+  /** A failure concerns only this call, because nothing has been removed by then. */
+  async #clearCounted(call: Call<'clearCounted'>): Promise<Answering | undefined> {
+    try {
+      const count = await this.#clearing.clearCounted(call.request)
+      return () => count
+    } catch (error) {
+      return this.#reject(call, error)
     }
-    return () => count
+  }
+
+  #reject(call: Call, error: unknown): undefined {
+    if (this.#open.delete(call as OpenCall)) (call as OpenCall).reject(error)
   }
 
   /** Removes and returns the waits for the jobs that this turn has finished or removed. */
@@ -383,12 +407,13 @@ export class QueueService {
     return { counts: [...state.counts], isPaused: state.settings.isPaused, seen }
   }
 
-  async #status(views: QueueViews): Promise<SentStatus> {
+  async #status(views: QueueViews, nowMs: number): Promise<SentStatus> {
     const { state, isFull } = this.#store
     const { settings, waitingSinceMs } = state
     return {
       ...this.#counts(),
       settings,
+      nowMs,
       isFull,
       waitingSinceMs: Number.isFinite(waitingSinceMs) ? waitingSinceMs : null,
       oldestRunning: await views.oldestRunning(),

@@ -24,6 +24,7 @@ export class QueueServices {
     try {
       checkQueueRequest(request)
       if (this.#isClosed) throw closedError()
+      if (request.op === 'clock') return Promise.resolve(this.#port.clock.dateMs())
       return (this.#services.get(keyOf(request)) ?? this.#start(request)).handle(request, process)
     } catch (error) {
       return Promise.reject(error)

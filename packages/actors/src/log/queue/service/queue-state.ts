@@ -18,6 +18,7 @@ import {
   TIME_MS,
   TRIES,
   WAITING,
+  wasDueBefore,
 } from './job-table.js'
 import { noteBytes, type StoredNote } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
@@ -78,7 +79,7 @@ export class QueueState {
   readonly #finished: JobList[] = []
   #rate: RateLimit | undefined
 
-  constructor(table: JobTable, settings: Partial<QueueSettings>, startedMs: number) {
+  constructor(table: JobTable, settings: Partial<QueueSettings>, startedMs: number, nowMs: number) {
     this.table = table
     this.startedMs = startedMs
     this.#ids = new SlotIndex((slot) => table.int(slot, ID_HASH))
@@ -86,11 +87,11 @@ export class QueueState {
     for (const state of FINISHED) this.#finished[state] = new JobList()
     this.configure(settings)
     this.changes.hasSettings = false
-    this.#index()
+    this.#index(nowMs)
   }
 
-  /** Waiting jobs are queued in the order in which they were added. */
-  #index(): void {
+  /** Waiting jobs are queued in the order in which they were added, and delayed ones that are due join them by their times. */
+  #index(nowMs: number): void {
     const { table } = this
     const slots = new Array<number>(table.size)
     for (let slot = 0, count = 0; slot < table.slotsEnd; slot++) if (table.stateOf(slot) !== FREE) slots[count++] = slot
@@ -110,6 +111,7 @@ export class QueueState {
     const finished: number[] = []
     for (const slot of slots) {
       const state = table.stateOf(slot)
+      if (state === WAITING) this.#readyDue(Math.min(table.double(slot, TIME_MS), nowMs))
       if (state < DONE) this.#enter(slot, false)
       else if (state !== FREE) finished.push(slot)
     }
@@ -154,10 +156,27 @@ export class QueueState {
       }
       this.remove(known)
     }
+    const addedMs = Math.min(job.timestampMs, nowMs)
+    this.#readyDue(addedMs)
     const slot = table.add(job)
+    // It could not start before it was added. A replay cannot tell when that was, because the sender's clock may be ahead.
+    if (wasDueBefore(job, addedMs)) {
+      table.setDouble(slot, TIME_MS, addedMs)
+      this.store(slot)
+    }
     this.#ids.add(slot)
     this.#enter(slot, false)
     return slot
+  }
+
+  /** Makes the delayed jobs ready that are due by then. That needs no entry, because a replay does the same. */
+  #readyDue(byMs: number): void {
+    for (let number = this.#delayed.peek(byMs); number !== undefined; number = this.#delayed.peek(byMs)) {
+      const slot = this.table.slotOf(number)
+      this.#exit(slot, false)
+      this.table.setCameDue(slot)
+      this.#enter(slot, false)
+    }
   }
 
   /** A dead letter is written before its job's failure is reported, so its redrive can overtake the report. */
@@ -224,13 +243,9 @@ export class QueueState {
     table.remove(slot)
   }
 
-  /** Makes delayed jobs ready, which needs no entry, because a replay does the same. Also removes expired jobs. */
+  /** Makes delayed jobs ready, and removes expired ones. */
   advance(nowMs: number): void {
-    const { table } = this
-    for (let number = this.#delayed.peek(nowMs); number !== undefined; number = this.#delayed.peek(nowMs)) {
-      const slot = table.slotOf(number)
-      this.#move(slot, WAITING, table.crashesOf(slot), table.double(slot, TIME_MS))
-    }
+    this.#readyDue(nowMs)
     for (const state of FINISHED)
       for (let left = EXPIRED_MAX; left > 0 && this.#nextExpiryMs(state) <= nowMs; left--)
         this.remove(this.#finished[state].first)
@@ -294,9 +309,10 @@ export class QueueState {
   start(slot: number, lease: Lease, nowMs: number): void {
     const { table } = this
     assert(this.isStartable(slot), 'a job has at most one lease, and its tenant has room')
+    lease[4] = Math.max(nowMs - table.double(slot, TIME_MS), 0)
     this.#move(slot, RUNNING, table.crashesOf(slot), nowMs)
     table.leases.set(table.double(slot, NUMBER), lease)
-    this.#rate?.started(nowMs)
+    this.#rate?.started(nowMs, this.counts[WAITING] > 0)
     this.startedMs = nowMs
     this.store(slot)
   }
@@ -307,9 +323,10 @@ export class QueueState {
     const lease = table.leases.get(table.double(slot, NUMBER))
     assert(lease !== undefined, 'only a running job ends')
     const isFailure = kind === 'retry' || kind === 'failed'
+    const readyMs = table.double(slot, TIME_MS) - (lease[4] ?? 0)
     if (lease[3]) this.#move(slot, CANCELLED, 0, nowMs)
     else if (kind === 'crash' || kind === 'release')
-      this.#move(slot, WAITING, table.crashesOf(slot) + Number(kind === 'crash'), table.double(slot, TIME_MS))
+      this.#move(slot, WAITING, table.crashesOf(slot) + Number(kind === 'crash'), readyMs)
     else if (kind === 'done' || kind === 'failed') this.#move(slot, kind === 'done' ? DONE : FAILED, 0, nowMs)
     else this.#move(slot, DELAYED, 0, nowMs + delayMs)
     if (isFailure && !lease[3]) table.setInt(slot, TRIES, table.int(slot, TRIES) + 1)
@@ -329,7 +346,8 @@ export class QueueState {
   /** Gives a failed or cancelled job all its attempts again. */
   retry(slot: number, nowMs: number): void {
     this.table.setInt(slot, TRIES, 0)
-    this.#move(slot, WAITING, 0, nowMs)
+    this.#move(slot, DELAYED, 0, nowMs)
+    this.#readyDue(nowMs)
     this.store(slot, null)
   }
 }

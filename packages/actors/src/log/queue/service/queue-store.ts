@@ -1,5 +1,5 @@
 import { assert, WalrusError } from '@walrus-log/core'
-import { INDEXED_JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
+import { INDEXED_JOBS_MAX, JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
 import { JobLookup } from './job-lookup.js'
 import {
   FREE,
@@ -97,7 +97,7 @@ export class QueueStore {
     this.#slackBytes = Math.max(sooner(SLACK_BYTES), SLACK_BYTES_MIN)
     this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
-    this.state = new QueueState(replay.table, head.settings, head.startedMs)
+    this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs())
     this.records = replay.records
     this.lookup = new JobLookup(log, replay.records)
     this.#duplicates = replay.duplicates
@@ -197,6 +197,16 @@ export class QueueStore {
     return slot >= 0 && !this.#writing!.freedIds.has(this.state.table.int(slot, ID_HASH))
   }
 
+  /** The records below this offset may be gone. */
+  get cleanedTo(): number {
+    return this.#cleanedTo
+  }
+
+  /** The jobs as a share of those at which `add` is refused. */
+  get fill(): number {
+    return ((INDEXED_JOBS_MAX / JOBS_MAX) * this.state.table.size) / this.#jobsMax
+  }
+
   /** Whether another turn has work, even if nothing happens. */
   get hasWork(): boolean {
     return this.isCommitDue || this.isCleaningDue || (this.isFull && this.state.table.size < this.#jobsMax)
@@ -239,7 +249,7 @@ export class QueueStore {
       const slot = table.slotOf(number)
       const row: Row = [
         number,
-        table.stateOf(slot),
+        table.storedStateOf(slot),
         table.int(slot, TRIES),
         table.crashesOf(slot),
         table.double(slot, TIME_MS),
@@ -375,7 +385,7 @@ export class QueueStore {
   maybeShrink(): void {
     const { table, given, startedMs } = this.state
     if (!table.isSparse || this.#checkpoint !== undefined || this.hasChanges) return
-    this.state = new QueueState(table.compacted(), given, startedMs)
+    this.state = new QueueState(table.compacted(), given, startedMs, this.#port.clock.dateMs())
     this.lookup.onCompacted(table, this.state.table)
   }
 

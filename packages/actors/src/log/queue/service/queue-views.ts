@@ -65,6 +65,7 @@ export class QueueViews {
       note: Array.isArray(note) ? note : own(note),
       // A damaged result must not pass for none.
       isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
+      isCancelling: table.leases.get(job)?.[3] === true,
     }
   }
 
