@@ -163,9 +163,9 @@ test('commands that cannot work with an object store are rejected, and create no
   await walrus.close()
   const refusals: [string[], string][] = [
     ...[url, dir].flatMap((location): [string[], string][] => [
-      [['verify', '--repair', 'skip', '--dir', location], 'walrus backup TARGET'],
+      [['verify', '--repair', 'skip', '--dir', location], 'cannot be repaired'],
       [['cluster', 'adopt', '--dir', location], 'walrus backup TARGET'],
-      [['restore', 'trips', '--cluster', '127.0.0.1:1', '--dir', location], 'walrus backup TARGET'],
+      [['restore', 'trips', '--cluster', '127.0.0.1:1', '--dir', location], `'walrus backup TARGET --dir ${location}'`],
     ]),
     [['backup', `${url}/copy`, '--dir', dir], 'directory'],
     [['backup', dir, '--dir', url], 'mirrored'],

@@ -128,7 +128,7 @@ test('on a closed log, it changes queues, reports what it did not do, and create
 
   for (const line of ['topics', 'stats']) {
     expect((await json(line)).topics.map(({ isQueue }: { isQueue?: true }) => isQueue)).toEqual([undefined, true])
-    expect(await text(line)).toContain("A queue's records are not its jobs; see 'walrus queue list' for q")
+    expect(await text(line)).toMatch(/A queue's records are not its jobs; see 'walrus queue list --dir \S+' for q/)
   }
   expect(await text('topic describe q')).toContain('not its jobs')
 })

@@ -1,3 +1,4 @@
+import path from 'node:path'
 import type { LogRecord, Topic, Walrus } from '@walrus-log/actors'
 import {
   describeOwner,
@@ -26,7 +27,7 @@ export function requireRestorable(
 ): string | undefined {
   const owner = findOwner(fs, directory, config)
   if (owner !== undefined) {
-    const message = `${describeOwner(config.name, owner)}, which depends on offsets and producer sequences that restore does not keep; bring back the whole backup with 'walrus cluster adopt ${logFlags(directory)}'`
+    const message = `${describeOwner(config.name, owner)}, which depends on offsets and producer sequences that restore does not keep; copy the whole backup, and bring it back with 'walrus cluster adopt ${logFlags(path.join('COPY', path.basename(directory)))}'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
   }
   return warningOf(fs, directory, isPartial ? undefined : requireWholeBackup(fs, directory, config.name))

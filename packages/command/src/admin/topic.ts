@@ -86,7 +86,7 @@ async function describeTopic(
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
-    for (const note of queueNotes(config.owner === 'queue' ? [name] : [])) stdout.line(note)
+    for (const note of queueNotes(config.owner === 'queue' ? [name] : [], options)) stdout.line(note)
   }
   return EXIT_OK
 }

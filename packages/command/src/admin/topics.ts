@@ -48,7 +48,11 @@ async function listTopics(options: CommonOptions, { stdout }: CommandContext): P
       return [name, count(partitions), codec, durabilityText(durability), count(records), count(bytes)]
     })
     stdout.line(renderTable(head, rows, stdout))
-    for (const note of queueNotes(topics.filter(({ isQueue }) => isQueue).map(({ name }) => name))) stdout.line(note)
+    for (const note of queueNotes(
+      topics.filter(({ isQueue }) => isQueue).map(({ name }) => name),
+      options,
+    ))
+      stdout.line(note)
   }
   return EXIT_OK
 }

@@ -87,7 +87,7 @@ function olderLossLines(topic: string, outdated: readonly number[]): string[] {
   if (topic === CURSOR_TOPIC)
     lines.push(
       "Groups may lose their cursors. For 7 days, a group without one begins at the start of its topic, even with from: 'end'.",
-      `Kafka's consumers follow their own auto.offset.reset: stop them first, and set lost cursors with 'walrus group reset ${topic} GROUP --to POSITION --cluster HOST:PORT'.`,
+      `Kafka's consumers follow their own auto.offset.reset: stop them first, and set lost cursors with 'walrus group reset TOPIC GROUP --to POSITION --cluster HOST:PORT'.`,
     )
   return lines
 }

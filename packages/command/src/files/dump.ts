@@ -9,6 +9,7 @@ import {
   dumpSegment,
   type FileSystem,
   isLockHeld,
+  logFlags,
   parseBaseOffset,
   viewTopic,
   WAL_FOLDER,
@@ -46,7 +47,7 @@ async function dump(file: string, options: DumpOptions, context: CommandContext)
   }
   // Refuse a write-ahead log file, because even an intact one would look corrupt if it were read as a segment.
   if (path.basename(path.dirname(path.resolve(file))) === WAL_FOLDER) {
-    const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify --dir DIR' checks it`
+    const message = `${file} is a write-ahead log, which dump does not decode; 'walrus verify ${logFlags(path.resolve(file, '..', '..'))}' checks it`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'file' })
   }
   return withFiles(path.resolve(file, '..', '..', '..'), (fs) => printItems(fs, file, options, context))

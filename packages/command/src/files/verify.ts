@@ -23,7 +23,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { existingLogDirectory, isUrl } from '../log/log-directory.js'
 import { actAsLogUser } from '../log/log-user.js'
-import { hasStore, refuseStore, withFiles } from '../log/mirrored-log.js'
+import { hasStore, refuseRepairInStore, withFiles } from '../log/mirrored-log.js'
 import { withLog } from '../log/open-log.js'
 import { count, counted } from '../output/numbers.js'
 import { ProgressReporter, transferShown } from '../output/progress-reporter.js'
@@ -58,7 +58,7 @@ export function addVerify(program: Command, context: CommandContext, action: Com
 
 async function verify(topics: string[], options: VerifyCommandOptions, context: CommandContext): Promise<number> {
   const chosen = topics.length > 0 ? topics : undefined
-  if (options.repair !== undefined) refuseStore(options, 'verify --repair')
+  if (options.repair !== undefined) refuseRepairInStore(options)
   const check = (directory: string, beside: boolean): Promise<number> =>
     withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
   if (isUrl(options.dir)) {

@@ -5,6 +5,7 @@ import path from 'node:path'
 import type { StoreOptions } from '@walrus-log/actors'
 import { type FileSystem, NodeFileSystem, STORE_NOTE, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
+import { directoryFlags } from '../options/hints.js'
 import { isUrl, logDirectory } from './log-directory.js'
 
 /** Whether a namespace's directory is mirrored to an object store. */
@@ -18,7 +19,15 @@ export function hasStore(options: CommonOptions): boolean {
 /** Rejects a log in an object store, for subcommands that need all files on disk or would bypass the store. */
 export function refuseStore(options: CommonOptions, subcommand: string): void {
   if (!hasStore(options)) return
-  const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET' makes`
+  const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET${directoryFlags(options)}' makes`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
+}
+
+/** A backup would not help here, because it refuses the same damage. */
+export function refuseRepairInStore(options: CommonOptions): void {
+  if (!hasStore(options)) return
+  const message =
+    'a log in an object store cannot be repaired. If a local file is damaged, move the directory away, and start the application on an empty one; only the old one has the records that were not uploaded. If an object is damaged, restore its earlier version. Or trim the topic past the damage'
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
 }
 

@@ -3,7 +3,7 @@
 import path from 'node:path'
 import { NodeFileSystem, nodeFolderOf, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
-import { placeFlags } from '../options/hints.js'
+import { directoryFlags, placeFlags } from '../options/hints.js'
 import type { Output } from '../output/output.js'
 
 /** Subcommands that need no notice, because they read the store themselves, refuse such a folder, or work only on its local files. */
@@ -27,6 +27,6 @@ export function warnOfTier(subcommand: string, options: Partial<CommonOptions>, 
 export function refuseTier(options: Partial<CommonOptions>): void {
   const notice = noticeOf(options)
   if (notice === undefined) return
-  const message = `${notice}; copy the whole log with 'walrus backup TARGET', and use that copy`
+  const message = `${notice}; copy the whole log with 'walrus backup TARGET${directoryFlags(options)}', and use that copy`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
 }

@@ -2,6 +2,7 @@
 
 import type { ShownJob } from '@walrus-log/console'
 import type { QueueDescription } from '@walrus-log/console/internal/operations/queues.js'
+import { type Place, withPlace } from '../options/hints.js'
 import { count, timeLeft } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
@@ -61,14 +62,14 @@ export function jobLine(job: ShownJob, { isTerminal, columns = 120 }: Output): s
   return head + fitToLine(rest, { isTerminal, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
 }
 
-export function jobLines(job: ShownJob): string[] {
+export function jobLines(job: ShownJob, place: Place): string[] {
   const { id, state, attempts, tenant, priority, progress, result, error, stack } = job
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : timeText(ms))
   const facts = {
     ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, attempts, tenant, priority },
     ...{ added: time(job.addedAt), due: time(job.dueAt), started: time(job.startedAt), finished: time(job.finishedAt) },
     ...{ input: inputText(job), progress: progress && shownText(progress), result: result && shownText(result), error },
-    damaged: job.isDamaged && "yes; run 'walrus verify'",
+    damaged: job.isDamaged && withPlace("yes; run 'walrus verify'", place),
   }
   const line = (name: string, value: unknown): string => printable(`${name.padEnd(10)}${value}`)
   return [

@@ -78,7 +78,7 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   }).option('--limit <number>', 'show at most this many', countFrom(0, 10_000), 100)
   add('get', 'show a job, with its input, progress, result, error and stack', JOB, async (options, queue, id) => {
     const job = await perform('job', { queue, id, lengthMax: UNLIMITED_LENGTH }, options, opening)
-    if (job !== null) return { json: { queue, job }, lines: jobLines(job) }
+    if (job !== null) return { json: { queue, job }, lines: jobLines(job, options) }
     return failed({ queue, job }, `${queue} has no job ${id}; it may have expired, or been cleared`)
   })
   add(

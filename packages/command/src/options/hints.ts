@@ -25,6 +25,8 @@ const GRANT = /(?<=: )walrus token grant [\w.-]+(?: --monitor| --operate| --[a-z
 const HINT = new RegExp(`${QUOTED.source}|${GRANT.source}`, 'g')
 /** Matches a quoted command on a log, unless it already says where that is. */
 const ON_LOG = /(?<=')walrus (?:verify|backup|topic)\b(?![^']*--(?:dir|cluster|help))[^']*(?=')/g
+/** Matches the end of a pipeline that converts an input. */
+const PIPED = /(?<=\| )walrus ingest -(?= )/g
 const NEEDS_SECRET = /^walrus (?:token|cluster secure)/
 
 /** The flags that another command needs to reach the same cluster, each with a leading space. */
@@ -57,11 +59,16 @@ export function placeFlags({ dir, namespace, cluster, ...given }: Place): string
   return flags.startsWith(' --cluster') ? flags : ` --cluster ${nameOf(CLUSTER_DEFAULT)}${flags}`
 }
 
+/** The flags that select the command's directory, even if it also has a cluster. */
+export const directoryFlags = ({ dir = DIR_DEFAULT, namespace }: Place): string =>
+  pathFlag('--dir', dir) + pathFlag('--namespace', namespace)
+
 /** Completes the commands on a log that `text` suggests. `verify` reads files, so it cannot be sent to a cluster. */
 export function withPlace(text: string, place: Place): string {
   const flags = placeFlags(place)
-  if (place.cluster === undefined) return text.replace(ON_LOG, (command) => command + flags)
-  return text
+  const piped = text.replace(PIPED, (command) => command + flags)
+  if (place.cluster === undefined) return piped.replace(ON_LOG, (command) => command + flags)
+  return piped
     .replace(
       ON_LOG,
       (command) => command + (command.startsWith('walrus verify') ? ' --dir DIR --namespace node-ID' : flags),

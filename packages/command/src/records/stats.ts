@@ -138,7 +138,11 @@ async function showStats(
     )
   })
   stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${locationOf(options)}`)
-  for (const note of queueNotes(topics.filter(({ isQueue }) => isQueue).map(({ topic }) => topic))) stdout.line(note)
+  for (const note of queueNotes(
+    topics.filter(({ isQueue }) => isQueue).map(({ topic }) => topic),
+    options,
+  ))
+    stdout.line(note)
   if (store !== undefined)
     stdout.line(store === null ? 'store: the lag is unknown, because no process is writing' : lagText(store))
   const hasDeliveries = topics.some(({ groups }) => groups.some(({ deliveries }) => deliveries !== undefined))

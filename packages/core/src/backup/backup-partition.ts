@@ -354,6 +354,9 @@ function* checkCopy(fs: FileSystem, stage: string, directory: string, base: numb
     const isDamaged = isWalrusError(error) && error.code === 'SEGMENT_CORRUPT'
     if (isDamaged && isStubFile(fs, path.join(directory, segmentFileName(base))))
       yield* requireIntact(fs, directory, directory, base, end)
+    // The reader has named the staged copy, which cannot be repaired.
+    if (isWalrusError(error) && isDamaged && error.file?.startsWith(stage))
+      throw damaged(path.join(directory, path.basename(error.file)), error.position ?? 0, error.offset ?? base)
     throw error
   }
 }
