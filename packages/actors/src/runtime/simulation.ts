@@ -4,6 +4,8 @@ export const simulation = {
   bind: <Result>(call: () => Result): (() => Result) => call,
   /** Registers cleanup that a real process exit would make unnecessary, such as removing an entry from a module's table. */
   onKill(_release: () => void): void {},
+  /** Whether the caller is in a simulated process. */
+  isRunning: (): boolean => false,
   /** A random UUID that follows the seed. */
   uuid: (): string | undefined => undefined,
   /** Like `wait`, but also resolves once nothing is left to do and the test is not moving the clock. */

@@ -60,6 +60,7 @@ function install(): () => void {
   const restoreDates = realms.map(replaceDate)
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
+  simulation.isRunning = () => running() !== undefined
   simulation.uuid = () => running() && UUID.replace(/x/g, () => Math.floor(running()!.random() * 16).toString(16))
   simulation.bind = (call) => {
     const thread = running()

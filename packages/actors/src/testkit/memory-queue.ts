@@ -1,5 +1,5 @@
-import { processWarning, type Timer } from '@walrus-log/core'
-import { QUEUE_TICK_MS, type QueueLog, type QueueRequest } from '../log/common/queue.js'
+import { processWarning } from '@walrus-log/core'
+import type { QueueLog, QueueRequest } from '../log/common/queue.js'
 import type { ScheduleTarget } from '../log/common/schedule.js'
 import { QueueServices } from '../log/queue/service/queue-services.js'
 import { thisClock } from '../runtime/due-alarm.js'
@@ -18,7 +18,6 @@ export class MemoryQueues {
     onFailed: (what, error) => processWarning(`${what} has failed: ${error.message}`, 'WALRUS_QUEUE_FAILED'),
     onWarning: (message) => processWarning(message, 'WALRUS_QUEUE_FULL'),
   })
-  #turnMs = QUEUE_TICK_MS
   #isKilled = false
 
   constructor(log: MemoryLog) {
@@ -29,18 +28,7 @@ export class MemoryQueues {
   }
 
   handle(request: QueueRequest): Promise<unknown> {
-    const answer = this.#services.handle(request)
-    if (request.op !== 'take' || !request.takesSuspect) return answer
-    const timer = this.#limitTurn(request)
-    return answer.finally(() => timer.cancel())
-  }
-
-  /** Ends a take that holds the thread's turn for a suspect, as a check would. The limit doubles, so that a long wait takes few events. */
-  #limitTurn({ topic, createdMs, worker, sequence }: QueueRequest<'take'>): Timer {
-    return thisClock.after(this.#turnMs, () => {
-      this.#turnMs *= 2
-      this.#services.handle({ op: 'wake', topic, createdMs, worker, sequence }).catch(() => {})
-    })
+    return this.#services.handle(request)
   }
 
   #openLog({ topic, createdMs }: ScheduleTarget): QueueLog {

@@ -57,7 +57,7 @@ test("a worker whose takes fail passes the thread's turn on, and asks for it aga
   }))
 
 test.for([
-  [undefined, [0, 10, 20, 30]],
+  [undefined, [0, 10, 21, 32]],
   [60 * MINUTE_MS, [0, 60, 120, 180]],
 ] as const)('with timeoutMs %s, suspects that never return start at the minutes %j', ([timeoutMs, expected]) =>
   withTestKit(async (kit) => {

@@ -11,6 +11,7 @@ import {
   type SentCounts,
   type SentJob,
   SUSPECT_CRASHES,
+  TIMED_OUT,
 } from '#actors/log/common/queue.js'
 import type { Entry, Offer, Row, StoredNote } from '#actors/log/queue/service/queue-format.js'
 import type { Added, Batch } from './memory-log.js'
@@ -61,9 +62,12 @@ export class Requests {
   readonly cancelled = new Set<string>()
   readonly retried = new Set<number>()
   readonly cleared = new Map<JobState, number>()
+  /** The jobs that a relay has blamed for blocking their threads beyond the time limit. */
+  readonly culprits = new Set<unknown>()
 
   note(request: QueueOperation): void {
     if (request.op === 'cancel') this.cancelled.add(request.id)
+    if (request.op === 'beat' && request.blocked?.isOver) this.culprits.add(request.blocked.culprit)
     if (request.op === 'retry') this.retried.add(request.job)
     if (request.op === 'clear')
       this.cleared.set(request.state, Math.max(request.before, this.cleared.get(request.state) ?? 0))
@@ -234,9 +238,15 @@ export class ServiceModel {
     if (isRevived) return
     const isFailure = tries > job.tries
     assert(tries === job.tries + Number(isFailure), `${what} has ${tries} failed attempts after ${job.tries}`)
-    if (isFailure) assert(outcome?.[2] === 'retry' || outcome?.[2] === 'failed', `${what} has not failed`)
+    const isCulprit = requests.culprits.has(number)
+    if (isFailure)
+      assert(
+        (isCulprit && text?.includes('HANDLER_TIMEOUT')) || outcome?.[2] === 'retry' || outcome?.[2] === 'failed',
+        `${what} has not failed`,
+      )
     else if (state !== 'done' || job.state === 'done') assert.equal(text, job.note, `${what} has lost its note`)
-    assert(crashes <= job.crashes + Number((job.lease ?? assumed) !== undefined), `${what} is blamed for a crash`)
+    const isBlameFair = crashes <= job.crashes + Number((job.lease ?? assumed) !== undefined)
+    assert(isBlameFair || (isCulprit && crashes >= TIMED_OUT), `${what} is blamed for a crash`)
     if (state === 'running' && job.state === 'delayed') assert(job.timeMs <= this.dateMsMax, `${what} is early`)
   }
 

@@ -3,7 +3,16 @@ import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seed
 import { type Mode, ServiceStory } from './service-story.js'
 
 /** What the stories of each mode must have reached. */
-const EFFECTS = ['(checkpoint)', '(copy)', '(trim)', '(offer)', '(suspect)', '(full index)', '(lost job)']
+const EFFECTS = [
+  '(checkpoint)',
+  '(copy)',
+  '(trim)',
+  '(offer)',
+  '(suspect)',
+  '(full index)',
+  '(lost job)',
+  '(timed out)',
+]
 
 async function check(mode: Mode, seeds: number, expected: string[]): Promise<void> {
   const { failed, counts } = await runSeeds(

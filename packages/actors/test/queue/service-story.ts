@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { systemErrorCode } from '@walrus-log/core'
 import {
   JOB_STATES,
+  LONG_BLOCK_MS,
   type QueueAnswer,
   type QueueOp,
   type QueueOperation,
@@ -13,6 +14,7 @@ import {
   type SentStatus,
   SUSPECT_CRASHES,
   type TakeReply,
+  TIMED_OUT,
 } from '#actors/log/common/queue.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
@@ -54,6 +56,8 @@ export class ServiceStory implements Stage {
   readonly #ids: string[] = []
   /** By the number in a job's input: how many more workers it kills. */
   readonly #crashesLeft = new Map<number, number>()
+  /** The numbers of the jobs that block their thread when they next start. */
+  readonly #blocking = new Set<number>()
   /** The probability of a fault in each message, and in each call of the log. */
   #messageFaults: number
   #logFaults: number
@@ -236,19 +240,25 @@ export class ServiceStory implements Stage {
     this.#counts.actions++
     if (run.grant[2] === SUSPECT_CRASHES) this.#count('(suspect)')
     const number = Number.parseInt(textOf(record[3]).slice(1), 10)
+    if (run.grant[2] >= TIMED_OUT) this.#count('(timed out)')
+    if (this.#blocking.delete(number)) this.#block(run.worker)
     const crashesLeft = this.#crashesLeft.get(number) ?? 0
     if (crashesLeft > 0) {
       this.#crashesLeft.set(number, crashesLeft - 1)
       this.#kill(run.worker)
     }
-    const isHealthy = last !== undefined && !last.worker.isOver && !last.mayBeLost && !last.hasOutcome
+    const isHealthy = last !== undefined && !last.worker.isOver && !this.#mayBeLost(last) && !last.hasOutcome
     if (isHealthy && !run.mayBeLost && !this.#isDamaged)
       this.#fail(new Error(`job ${run.grant[0]} runs in two healthy workers`))
   }
 
+  #mayBeLost({ mayBeLost, worker, grant: [, , , record] }: Run): boolean {
+    return mayBeLost || (worker.blockedUntilMs > 0 && record !== null && this.#requests.cancelled.has(record[0]))
+  }
+
   onLost(run: Run): void {
     this.#count('(lost job)')
-    if (!run.mayBeLost && !this.#isDamaged)
+    if (!this.#mayBeLost(run) && !this.#isDamaged)
       this.#fail(new Error(`the healthy worker ${run.worker.id} has lost job ${run.grant[0]}`))
   }
 
@@ -346,7 +356,8 @@ export class ServiceStory implements Stage {
       'dead worker': () => this.#kill(worker),
       'crashing job': () => this.#crashesLeft.set(this.#inputs, 2 + below(random, 2)),
       'leaving worker': () => worker.leave(),
-      'blocked worker': () => Object.assign(worker, { blockedUntilMs: clock.nowMs() + 9000 * random() }),
+      'blocked worker': () => this.#block(worker),
+      'blocking job': () => this.#blocking.add(this.#inputs),
       'frozen worker': () => {
         worker.frozenUntilMs = Math.max(worker.frozenUntilMs, clock.nowMs() + 12_000 * random())
         this.#suspect(worker, worker.frozenUntilMs)
@@ -362,6 +373,15 @@ export class ServiceStory implements Stage {
     if (this.#mode !== 'intact' && random() < 0.3) return this.#mode === 'damage' ? this.#damage() : this.#loseEnd()
     this.#count(name)
     faults[name]()
+  }
+
+  /** A worker keeps the jobs that it has started, unless they are cancelled or well past its `timeoutMs`. */
+  #block(worker: StoryWorker): void {
+    const nowMs = this.world.clock.nowMs()
+    const ms = 15_000 * this.#random()
+    worker.block(nowMs + ms, this.#random() < 0.7)
+    if (worker.timeoutMs !== undefined && worker.blockedUntilMs - nowMs >= worker.timeoutMs + LONG_BLOCK_MS)
+      this.#suspect(worker, nowMs)
   }
 
   /** The replies that are on their way may be out of date too. */

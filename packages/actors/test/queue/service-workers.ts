@@ -6,8 +6,11 @@ import {
   type QueueOperation,
   SUSPECT_CRASHES,
   type TakeReply,
+  TIMED_OUT,
 } from '#actors/log/common/queue.js'
-import { claimTake, exposeTake, WorkerRelay } from '#actors/log/common/worker-relay.js'
+import { WorkerRelay } from '#actors/log/common/worker-relay.js'
+import { WorkerWords } from '#actors/log/common/worker-words.js'
+import { CLIENTS_MAX, CONTROL_WORDS, QUEUE_WORKERS_AT } from '#actors/runtime/memory/layout.js'
 import { below } from '../../../core/test/support/random.js'
 import { grantsOf, never, type ServiceWorld, TARGET, textOf } from './service-world.js'
 
@@ -29,10 +32,14 @@ export interface Stage {
   onLost(run: Run): void
 }
 
+/** All stories use the same memory, because it is large. */
+const words = new Int32Array(CONTROL_WORDS)
+
 /** One process with one worker. `id` names both. */
 export class StoryWorker {
   readonly id: number
   readonly runs = new Map<number, Run>()
+  readonly timeoutMs: number | undefined
   isOver = false
   /** Its own thread is blocked, or both threads are frozen. */
   blockedUntilMs = 0
@@ -41,6 +48,9 @@ export class StoryWorker {
   suspectedUntilMs = 0
   readonly #stage: Stage
   readonly #relay: WorkerRelay
+  readonly #words: WorkerWords
+  readonly #wordAt: number
+  readonly #client: number
   readonly #parallel: number
   readonly #outcomes: [Run, Outcome][] = []
   #sequence = 0
@@ -48,8 +58,12 @@ export class StoryWorker {
   #isReporting = false
 
   constructor(stage: Stage, id: number) {
-    const words = new Int32Array(1)
-    const wordAt = 0
+    if (id === 0) words.fill(0, QUEUE_WORKERS_AT)
+    this.#words = new WorkerWords(words)
+    const [wordAt, timeoutMs] = [this.#words.claim(), stage.world.random() < 0.5 ? 1000 : undefined]
+    this.#wordAt = wordAt
+    this.#client = id % CLIENTS_MAX
+    this.timeoutMs = timeoutMs
     this.id = id
     this.#stage = stage
     this.#parallel = 1 + below(stage.world.random, 4)
@@ -57,8 +71,28 @@ export class StoryWorker {
       await this.#untilRunning(() => this.frozenUntilMs)
       return stage.send(request, id).finally(() => this.#untilRunning(() => this.frozenUntilMs))
     })
-    void this.#relay.handle({ op: 'attend', ...TARGET, worker: id, client: 0, wordAt, host: 'host', pid: id })
-    void this.#takeJobs(words, wordAt)
+    void this.#relay.handle({
+      op: 'attend',
+      ...TARGET,
+      worker: id,
+      client: this.#client,
+      wordAt,
+      timeoutMs,
+      host: 'host',
+      pid: id,
+    })
+    void this.#takeJobs()
+  }
+
+  /** Blocks its thread. The relay can tell which job does that only if `isKnown`. */
+  block(untilMs: number, isKnown: boolean): void {
+    const { clock } = this.#stage.world
+    const [job] = this.runs.keys()
+    this.blockedUntilMs = Math.max(this.blockedUntilMs, untilMs)
+    if (job === undefined) return
+    this.#words.setCalls(this.#wordAt, this.runs.size)
+    this.#words.pulse(this.#client, isKnown ? this.#wordAt : -1, job)
+    clock.after(untilMs - clock.nowMs(), () => this.#words.endPulse(this.#client))
   }
 
   async #untilRunning(untilMs = () => Math.max(this.blockedUntilMs, this.frozenUntilMs)): Promise<void> {
@@ -80,40 +114,50 @@ export class StoryWorker {
     while ((await this.#ask(request).catch(() => 'failed')) === 'failed') await this.#sleep(20)
   }
 
-  async #takeJobs(words: Int32Array, wordAt: number): Promise<void> {
-    for (let isExposed = true; ; ) {
+  async #takeJobs(): Promise<void> {
+    for (;;) {
       const [worker, sequence, knowsSuspects] = [this.id, ++this.#sequence, this.#hasSuspects]
       const runs = [...this.runs.values()]
       const jobsOf = (isEnding: boolean): number[] =>
         runs.filter((run) => (run.isAborted || run.hasOutcome) === isEnding).map(({ grant }) => grant[0])
       const takesSuspect = knowsSuspects && !runs.some(({ grant }) => grant[2] === SUSPECT_CRASHES)
-      const state = { parallel: this.#parallel, running: jobsOf(false), ending: jobsOf(true) }
-      if (isExposed) exposeTake(words, wordAt, sequence)
+      const state = {
+        parallel: this.#parallel,
+        running: jobsOf(false),
+        ending: jobsOf(true),
+        knowsBlocks: this.id % 8 < 7,
+      }
+      this.#words.exposeTake(this.#wordAt, sequence)
       const reply = (await this.#ask({ op: 'take', worker, sequence, knowsSuspects, takesSuspect, ...state }).catch(
         () => this.#sleep(20),
       )) as TakeReply | null | undefined
-      if (reply === undefined) continue
-      isExposed = !isExposed || claimTake(words, wordAt, sequence)
-      if (reply !== null) this.#receive(reply, isExposed ? grantsOf(reply) : [], sequence)
+      if (reply) await this.#receive(reply, sequence)
     }
   }
 
-  #receive({ cancelled, lost, hasSuspects }: TakeReply, grants: Grant[], sequence: number): void {
+  async #receive(reply: TakeReply, sequence: number): Promise<void> {
+    const { cancelled, lost, hasSuspects } = reply
     this.#hasSuspects = hasSuspects
     for (const run of cancelled.map((job) => this.runs.get(job))) if (run !== undefined) run.isAborted = true
-    for (const job of [...lost, ...grants.map(([job]) => job)]) {
-      const run = this.runs.get(job)
-      if (run === undefined || run.hasOutcome) continue
-      this.runs.delete(job)
-      this.#stage.onLost(run)
-    }
-    for (const grant of grants) {
+    for (const job of lost) this.#lose(job)
+    for (const [index, grant] of grantsOf(reply).entries()) {
+      if (!this.#words.claimStart(this.#wordAt, sequence, index)) return
+      this.#lose(grant[0])
       const mayBeLost = this.#stage.world.clock.nowMs() < this.suspectedUntilMs
       const run = { worker: this, grant, sequence, mayBeLost, isAborted: false, hasOutcome: false }
-      this.#stage.onStart(run)
       this.runs.set(grant[0], run)
+      this.#stage.onStart(run)
       void this.#work(run)
+      // The handler may have blocked the thread.
+      if (this.blockedUntilMs > this.#stage.world.clock.nowMs()) await this.#untilRunning()
     }
+  }
+
+  #lose(job: number): void {
+    const run = this.runs.get(job)
+    if (run === undefined || run.hasOutcome) return
+    this.runs.delete(job)
+    this.#stage.onLost(run)
   }
 
   async #work(run: Run): Promise<void> {
@@ -133,7 +177,8 @@ export class StoryWorker {
       mark,
     ]
     run.hasOutcome = true
-    if (record === null || crashes > SUSPECT_CRASHES) this.#report(run, outcome('failed', [text, null]))
+    if (crashes >= TIMED_OUT) this.#report(run, outcome('retry', [text, null]))
+    else if (record === null || crashes > SUSPECT_CRASHES) this.#report(run, outcome('failed', [text, null]))
     else if (dice < 0.2) this.#report(run, outcome(tries < 2 && dice < 0.15 ? 'retry' : 'failed', [text, 'stack']))
     else if (dice < 0.3) this.#report(run, outcome(dice < 0.25 ? 'postpone' : 'release'))
     else this.#report(run, outcome('done', Buffer.from(text)))

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { writeSync } from 'node:fs'
 import { BroadcastChannel } from 'node:worker_threads'
 import type { Clock } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
@@ -10,6 +11,8 @@ export interface Machine extends Pick<Clock, 'nowMs' | 'after' | 'random'> {
   waitWhile: typeof waitWhile
   /** Reaches the thread that has opened the same name. Without it, entities use no relay. */
   openChannel?: ((name: string, onMessage: (message: unknown) => void) => ThreadChannel) | undefined
+  /** Writes a warning to standard error. An ordinary one passes through the main thread, which may be blocked. */
+  warnAtOnce?: ((words: string, code: string) => void) | undefined
 }
 
 /** Messages are cloned, and arrive in order if the other end is open. A channel does not keep its thread alive. */
@@ -30,5 +33,14 @@ export const thisMachine: Machine = {
     const channel = inNoContext(() => new BroadcastChannel(name).unref())
     channel.onmessage = (event) => onMessage((event as { data: unknown }).data)
     return { post: (message) => channel.postMessage(message), close: () => channel.close() }
+  },
+  warnAtOnce(words, code) {
+    // With `--no-warnings`, Node has no listener that prints them.
+    if (process.listenerCount('warning') === 0) return
+    try {
+      writeSync(2, `(node:${process.pid}) [${code}] Warning: ${words}\n`)
+    } catch {
+      // Standard error is closed or full.
+    }
   },
 }

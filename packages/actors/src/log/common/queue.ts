@@ -32,6 +32,10 @@ export type ListedState = JobState | 'unfinished'
 
 /** A job is a suspect after this many crashes in a row, and fails after one more. */
 export const SUSPECT_CRASHES = 2
+/** Stored in place of a job's crashes if it has blocked its thread beyond `timeoutMs`. The next worker fails that attempt, and does not run it. */
+export const TIMED_OUT = 100
+/** A thread that is blocked for this long is reported. Its jobs are taken back once it has been blocked for this much more than `timeoutMs`. */
+export const LONG_BLOCK_MS = 5000
 export const PRIORITY_MAX = 100
 export const RESULT_BYTES_MAX = 1024 * 1024
 export const PROGRESS_BYTES_MAX = 1024
@@ -70,8 +74,18 @@ export type Grant = [job: number, tries: number, crashes: number, record: JobRec
 
 /** `release` returns the job without blame. */
 export type OutcomeKind = 'done' | 'failed' | 'retry' | 'postpone' | 'release'
-/** `sequence` is that of the take that was granted the job. */
-export type Outcome = [job: number, sequence: number, kind: OutcomeKind, delayMs: number, note: JobNote, mark?: number]
+/** A `culprit` has blocked its thread beyond its time limit. A `suspect` may have, which counts like a crash, but never fails it. */
+export type Blame = 'culprit' | 'suspect'
+/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. */
+export type Outcome = [
+  job: number,
+  sequence: number,
+  kind: OutcomeKind,
+  delayMs: number,
+  note: JobNote,
+  mark?: number,
+  blame?: Blame,
+]
 
 /** A worker's complete state. It waits until there is news. */
 export interface TakeRequest {
@@ -87,6 +101,28 @@ export interface TakeRequest {
   knowsSuspects: boolean
   /** Whether the worker may run a suspect now. Such a take waits only briefly. */
   takesSuspect: boolean
+  /** Set by workers that know `TIMED_OUT`, which those of 0.7.0 do not. */
+  knowsBlocks?: boolean | undefined
+}
+
+/** A heartbeat. Its optional fields are repeated for as long as they are true, so a lost one does no harm. 0.7.0 ignores them. */
+export interface BeatRequest {
+  worker: number
+  host: string
+  pid: number
+  /** The worker has started so many jobs of this take, and will never start the others. */
+  withdrawn?: [sequence: number, started: number] | undefined
+  blocked?: Block | undefined
+}
+
+/** The worker's thread has been blocked for `LONG_BLOCK_MS`. */
+export interface Block {
+  /** Only the jobs of the takes up to this one are meant. */
+  sequence: number
+  /** Whether they are taken back. Cancelled ones always are. */
+  isOver: boolean
+  /** The number of the job that blocks the thread; null if it is another worker's; `'unknown'` if it may be any job. */
+  culprit: number | null | 'unknown'
 }
 
 export interface TakeReply {
@@ -94,9 +130,12 @@ export interface TakeReply {
   grants: Uint8Array | null
   lost: number[]
   cancelled: number[]
+  /** Whether a suspect could start now. 0.7.0 also sets it while the queue's limits hold them all back. */
   hasSuspects: boolean
   /** Set if the service did not know the worker, and so has none of its progress. */
   isFirst: boolean
+  /** Set by services that know `Blame`, and that do not withdraw a job for ever from workers that are all slow. That of 0.7.0 does neither. */
+  knowsBlocks?: boolean | undefined
 }
 
 export interface SentJob {
@@ -145,8 +184,8 @@ export interface QueueCalls {
   /** Ends the takes up to `sequence`. */
   wake: [{ worker: number; sequence: number }, null]
   /** Waits for as long as the worker has no job. The answer may name a take whose jobs the worker seems not to have started. */
-  beat: [{ worker: number; host: string; pid: number }, number | null]
-  /** The worker will never start the jobs of this take. */
+  beat: [BeatRequest, number | null]
+  /** The worker will never start any job of this take. */
   withdraw: [{ worker: number; sequence: number }, null]
   leave: [{ worker: number; isCrash: boolean }, null]
   /** For each offset, whether its record became a job. Null if that is not known. A further `false` follows if the queue has `JOBS_MAX` jobs. */
@@ -185,13 +224,14 @@ export const isQueuePoll = ({ op }: { op: string }): boolean => op === 'take' ||
 export const isQueueChange = ({ op }: { op: string }): boolean =>
   op === 'cancel' || op === 'retry' || op === 'clear' || op === 'clearCounted' || op === 'configure'
 
-/** Asks the process's relay to keep a worker alive. It is answered when the worker has left. `wordAt` is -1 if the worker has no word. */
+/** Asks the process's relay to keep a worker alive. It is answered when the worker has left. See `WorkerWords` for `wordAt`. */
 export interface AttendRequest extends ScheduleTarget {
   op: 'attend'
   worker: number
   /** The slot of the worker's thread. */
   client: number
   wordAt: number
+  timeoutMs?: number | undefined
   host: string
   pid: number
 }

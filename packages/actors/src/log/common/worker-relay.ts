@@ -1,29 +1,15 @@
 import { backoffMs, type Timer } from '@walrus-log/core'
-import { QUEUE_WORKERS_AT, QUEUE_WORKERS_MAX } from '../../runtime/memory/layout.js'
 import type { Machine } from './machine.js'
-import type { AttendRequest, QueueRequest, RelayedRequest } from './queue.js'
-
-// A worker's word in shared memory decides whether it starts the jobs in the reply to a take, or its relay withdraws them. The worker sets it to
-// `awaiting(sequence)` before the take. The first of the two that changes it back has won.
-
-const FREE = 0
-const OWNED = 1
-const awaiting = (sequence: number): number => OWNED + 1 + (sequence % 2 ** 30)
-
-/** Returns -1 if all words are in use. The worker's jobs are then never withdrawn. */
-export function claimWorkerWord(words: Int32Array): number {
-  for (let at = QUEUE_WORKERS_AT; at < QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX; at++)
-    if (Atomics.compareExchange(words, at, FREE, OWNED) === FREE) return at
-  return -1
-}
-
-export function exposeTake(words: Int32Array, wordAt: number, sequence: number): void {
-  Atomics.store(words, wordAt, awaiting(sequence))
-}
-
-/** Returns true for only one caller. */
-export const claimTake = (words: Int32Array, wordAt: number, sequence: number): boolean =>
-  Atomics.compareExchange(words, wordAt, awaiting(sequence), OWNED) === awaiting(sequence)
+import {
+  type AttendRequest,
+  type BeatRequest,
+  type Block,
+  LONG_BLOCK_MS,
+  QUEUE_TICK_MS,
+  type QueueRequest,
+  type RelayedRequest,
+} from './queue.js'
+import { WorkerWords } from './worker-words.js'
 
 interface Attended {
   request: AttendRequest
@@ -31,23 +17,34 @@ interface Attended {
   /** Answers the take in flight. */
   endTake: ((answer: null) => void) | undefined
   retry: Timer | undefined
+  withdrawn: BeatRequest['withdrawn']
+  /** Its thread's pulse at the last heartbeat, the time of that heartbeat, and for how long the pulse has not changed. */
+  pulse: number
+  seenMs: number
+  blockedMs: number
 }
 
+type RelayMachine = Pick<Machine, 'after' | 'nowMs' | 'warnAtOnce'>
+
+/** A thread's blocks are reported at most this often. */
+const WARNING_EVERY_MS = 60_000
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 500
 
 /**
  * Passes a process's requests to the queues' services, and sends its workers' heartbeats. It runs in the forwarding thread, or in the host's, so
- * a worker whose own thread is busy keeps its jobs.
+ * a worker whose own thread is busy keeps its jobs. It also tells the services if that thread is blocked.
  */
 export class WorkerRelay {
-  readonly #words: Int32Array
-  readonly #machine: Pick<Machine, 'after'>
+  readonly #words: WorkerWords
+  readonly #machine: RelayMachine
   readonly #send: (request: QueueRequest) => Promise<unknown>
   readonly #workers = new Map<number, Attended>()
+  /** By thread: the last block that was reported. */
+  readonly #warned = new Map<number, { pulse: number; atMs: number }>()
 
-  constructor(words: Int32Array, machine: Pick<Machine, 'after'>, send: (request: QueueRequest) => Promise<unknown>) {
-    this.#words = words
+  constructor(words: Int32Array, machine: RelayMachine, send: (request: QueueRequest) => Promise<unknown>) {
+    this.#words = new WorkerWords(words)
     this.#machine = machine
     this.#send = send
   }
@@ -72,7 +69,16 @@ export class WorkerRelay {
   }
 
   #attend(request: AttendRequest, onLeft: () => void): void {
-    const worker: Attended = { request, onLeft, endTake: undefined, retry: undefined }
+    const worker: Attended = {
+      request,
+      onLeft,
+      endTake: undefined,
+      retry: undefined,
+      withdrawn: undefined,
+      pulse: 0,
+      seenMs: 0,
+      blockedMs: 0,
+    }
     this.#workers.set(request.worker, worker)
     this.#beat(worker, 0)
   }
@@ -81,10 +87,7 @@ export class WorkerRelay {
     const { topic, createdMs, worker, wordAt, host, pid } = attended.request
     const onAnswer = (answer: unknown): void => {
       if (!this.#workers.has(worker)) return
-      const sequence = answer as number | null
-      // If this is lost, the worker's next take returns the jobs.
-      if (sequence !== null && wordAt >= 0 && claimTake(this.#words, wordAt, sequence))
-        this.#send({ op: 'withdraw', topic, createdMs, worker, sequence }).catch(() => {})
+      if (answer !== null && wordAt >= 0) this.#withdraw(attended, answer as number)
       this.#beat(attended, 0)
     }
     // The worker's own requests report what is wrong.
@@ -93,14 +96,68 @@ export class WorkerRelay {
       if (this.#workers.has(worker))
         attended.retry = this.#machine.after(pauseMs, () => this.#beat(attended, failures + 1))
     }
-    this.#send({ op: 'beat', topic, createdMs, worker, host, pid }).then(onAnswer, onFailure)
+    const beat: QueueRequest<'beat'> = { op: 'beat', topic, createdMs, worker, host, pid }
+    const blocked = wordAt < 0 ? undefined : this.#blockOf(attended)
+    const { withdrawn } = attended
+    if (blocked !== undefined) beat.blocked = blocked
+    // The worker's next take returns the jobs too.
+    if (withdrawn !== undefined && withdrawn[0] === this.#words.sequenceOf(wordAt)) beat.withdrawn = withdrawn
+    this.#send(beat).then(onAnswer, onFailure)
+  }
+
+  #withdraw(attended: Attended, sequence: number): void {
+    const { topic, createdMs, worker, wordAt } = attended.request
+    const started = this.#words.withdraw(wordAt, sequence)
+    if (started >= 0) attended.withdrawn = [sequence, started]
+    // A service of 0.7.0 knows only this.
+    if (started === 0) this.#send({ op: 'withdraw', topic, createdMs, worker, sequence }).catch(() => {})
+  }
+
+  /** Call before each heartbeat, of which a worker with jobs has one for each of the service's checks. */
+  #blockOf(attended: Attended): Block | undefined {
+    const { client, wordAt } = attended.request
+    const [words, nowMs] = [this.#words, this.#machine.nowMs()]
+    const pulse = words.pulseOf(client)
+    // A longer step may be a pause of the whole process.
+    const stepMs = Math.min(nowMs - attended.seenMs, 2 * QUEUE_TICK_MS)
+    const blockedMs = pulse === attended.pulse && words.isPulsing(client) ? attended.blockedMs + stepMs : 0
+    Object.assign(attended, { pulse, seenMs: nowMs, blockedMs })
+    if (blockedMs < LONG_BLOCK_MS) return undefined
+    const [sequence, culprit] = [words.sequenceOf(wordAt), words.culpritOf(client)]
+    if (words.pulseOf(client) !== pulse) return undefined
+    // The workers whose jobs may be the cause.
+    const causes = [...this.#workers.values()]
+      .map(({ request }) => request)
+      .filter(
+        (other) =>
+          other.client === client && (culprit ? other.wordAt === culprit.wordAt : words.callsOf(other.wordAt) > 0),
+      )
+    const isOverdue = ({ timeoutMs }: AttendRequest): boolean =>
+      timeoutMs !== undefined && blockedMs >= timeoutMs + LONG_BLOCK_MS
+    const isLost = causes.some(isOverdue)
+    const isOver = isLost || isOverdue(attended.request)
+    if (isOver) this.#withdraw(attended, sequence)
+    if (isLost) words.releaseTurn(client)
+    const what =
+      culprit && causes[0] ? `a job of queue ${causes[0].topic}` : `jobs, also of queue ${attended.request.topic}`
+    this.#maybeWarn(client, pulse, what)
+    if (culprit === undefined) return { sequence, isOver, culprit: 'unknown' }
+    return { sequence, isOver, culprit: culprit.wordAt === wordAt ? culprit.job : null }
+  }
+
+  #maybeWarn(client: number, pulse: number, what: string): void {
+    const [last, atMs] = [this.#warned.get(client), this.#machine.nowMs()]
+    if (last !== undefined && (last.pulse === pulse || atMs - last.atMs < WARNING_EVERY_MS)) return
+    this.#warned.set(client, { pulse, atMs })
+    const words = `a thread has been blocked for ${LONG_BLOCK_MS / 1000} s while it runs ${what}; its jobs go to other workers only after timeoutMs, so restart the process if the handler is stuck, or move long computations to a thread of their own`
+    this.#machine.warnAtOnce?.(words, 'WALRUS_WORKER_BLOCKED')
   }
 
   #forget(id: number): void {
     const worker = this.#workers.get(id)
     if (worker === undefined) return
     this.#workers.delete(id)
-    if (worker.request.wordAt >= 0) Atomics.store(this.#words, worker.request.wordAt, FREE)
+    this.#words.free(worker.request.wordAt)
     worker.retry?.cancel()
     worker.endTake?.(null)
     worker.onLeft()
@@ -108,6 +165,10 @@ export class WorkerRelay {
 
   /** The jobs of an `ended` thread count a crash. After a failure, they return once the service misses the heartbeats. */
   #leaveAll(ended?: number): Promise<unknown> {
+    if (ended !== undefined) {
+      this.#words.releaseTurn(ended)
+      this.#words.endPulse(ended)
+    }
     const leaving = [...this.#workers.values()].filter(({ request }) => request.client === (ended ?? request.client))
     return Promise.allSettled(
       leaving.map(({ request: { topic, createdMs, worker } }) =>

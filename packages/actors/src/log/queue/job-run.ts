@@ -1,18 +1,21 @@
-import { invalidOption, type Timer, WalrusError } from '@walrus-log/core'
+import { invalidOption, shown, type Timer, WalrusError } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
-import { after } from '../../runtime/timers.js'
+import { after, performance } from '../../runtime/timers.js'
 import { propagation } from '../../runtime/tracing/active-context.js'
 import { traceProcessing } from '../../runtime/tracing/records.js'
 import type { LogClient } from '../client/log-client.js'
 import {
+  type Blame,
   type Grant,
   type JobHeader,
   type JobNote,
+  LONG_BLOCK_MS,
   type OutcomeKind,
   PROGRESS_BYTES_MAX,
   QUEUE_HEADER,
   RESULT_BYTES_MAX,
   SUSPECT_CRASHES,
+  TIMED_OUT,
 } from '../common/queue.js'
 import { type DeadLetters, errorText, type FailedRecord, stackOf } from '../groups/dead-letters.js'
 import { RetryFault, summaryOf } from '../groups/each/each-options.js'
@@ -22,9 +25,12 @@ import { decodeValue } from './job-values.js'
 import { checkDelay, type FilledWorkOptions, type JobContext, type JobHandler } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
 import { isDelay } from './service/queue-requests.js'
+import type { ThreadWatch, Watched } from './thread-watch.js'
 
 /** The group that dead letters and spans name. */
 const GROUP = 'workers'
+/** How often a job's time limit is extended for blocks, so that it also holds in a thread that is always blocked. */
+const EXTENSIONS_MAX = 3
 
 /** What a run needs of its worker. */
 export interface RunHost {
@@ -33,6 +39,11 @@ export interface RunHost {
   readonly codec: ValueCodec
   readonly options: FilledWorkOptions
   readonly handle: JobHandler<unknown, unknown>
+  readonly watch: ThreadWatch
+  /** See `WorkerWords`. */
+  readonly wordAt: number
+  /** See `TakeReply`. */
+  knowsBlocks: boolean
   /** Whether the worker's own shutdown may have caused the error. */
   isCausedByShutdown(error: unknown): boolean
   deadLetters(): Promise<DeadLetters>
@@ -40,11 +51,11 @@ export interface RunHost {
   /** The job has no attempt left, and no topic takes its dead letter. */
   onGivenUp(id: string, error: unknown): void
   /** Called at most once for a run. */
-  onOutcome(run: JobRun, kind: OutcomeKind, delayMs: number, note: JobNote): void
+  onOutcome(run: JobRun, kind: OutcomeKind, delayMs: number, note: JobNote, blame: Blame | undefined): void
 }
 
 /** One start of a job in a worker: it calls the handler, and decides the outcome. */
-export class JobRun {
+export class JobRun implements Watched {
   readonly job: number
   /** Of the take that was granted the job. */
   readonly sequence: number
@@ -54,11 +65,16 @@ export class JobRun {
   progress: Uint8Array | undefined
   hasOutcome = false
   isAborted = false
+  /** When its handler was called. */
+  startedMs = 0
+  excusedMs = 0
+  blockedMs = 0
   readonly #host: RunHost
   readonly #grant: Grant
   readonly #headers: Record<string, unknown>
   #controller: AbortController | undefined
   #postponedMs: number | undefined
+  #timer: Timer | undefined
 
   constructor(host: RunHost, grant: Grant, sequence: number) {
     this.job = grant[0]
@@ -69,6 +85,14 @@ export class JobRun {
     this.#headers = headersOf(grant[3]?.[2] ?? null)
   }
 
+  get wordAt(): number {
+    return this.#host.wordAt
+  }
+
+  get name(): string {
+    return `job ${shown(this.#grant[3]?.[0])} of queue ${this.#host.topic}`
+  }
+
   get isSuspect(): boolean {
     return this.#grant[2] === SUSPECT_CRASHES
   }
@@ -77,27 +101,34 @@ export class JobRun {
   async call(): Promise<void> {
     const [, , crashes, record] = this.#grant
     if (record === null) return this.#giveUp(damagedError())
+    if (crashes >= TIMED_OUT) return this.#fail(blockedError())
     if (crashes > SUSPECT_CRASHES) return this.#giveUp(crashError(crashes))
-    const { codec, options } = this.#host
-    let timer: Timer | undefined
+    const { codec, options, watch } = this.#host
+    const { timeoutMs } = options
     let result: unknown
+    let failure: { error: unknown } | undefined
+    this.startedMs = watch.begin(this)
     try {
       const input = decodeValue(codec, record[3])
       // Each call has a context of its own, so that `enterWith` reaches no other job.
-      let called = inNoContext(() => this.#callHandler(input, this.#context(record[0])))
-      if (options.timeoutMs !== undefined) {
-        const timedOut = new Promise((_, reject) => {
-          timer = after(options.timeoutMs!, () => this.#timeOut(reject))
-        })
-        called = Promise.race([called, timedOut])
-      }
-      result = await called
+      const called = inNoContext(() => this.#callHandler(input, this.#context(record[0])))
+      watch.look()
+      result = await (timeoutMs === undefined ? called : Promise.race([called, this.#limit(timeoutMs)]))
     } catch (error) {
-      timer?.cancel()
       // `throw postpone(ms)` throws undefined.
-      if (error !== undefined || this.#postponedMs === undefined) return this.#fail(error)
+      if (error !== undefined || this.#postponedMs === undefined) failure = { error }
     }
-    timer?.cancel()
+    this.#timer?.cancel()
+    const lastBlockMs = watch.end(this)
+    if (timeoutMs !== undefined && this.blockedMs + lastBlockMs > 0) {
+      const ownMs = performance.now() - this.startedMs - this.excusedMs
+      const isForBlock = this.blockedMs > (failure === undefined ? 0 : timeoutMs / 2)
+      if (isForBlock && ownMs >= timeoutMs) return this.#failForBlock()
+      // It has returned just when the block ended, so it is the likely cause. If that happens again, it runs alone.
+      if (lastBlockMs > 0 && ownMs + lastBlockMs >= timeoutMs && failure === undefined)
+        return this.#host.knowsBlocks ? this.end('release', 0, null, 'suspect') : this.#failForBlock()
+    }
+    if (failure !== undefined) return this.#fail(failure.error)
     if (this.#postponedMs !== undefined) return this.end('postpone', this.#postponedMs)
     try {
       this.end('done', 0, result === undefined ? null : encodeResult(codec, result))
@@ -112,7 +143,7 @@ export class JobRun {
     const headers = this.#headers
     if (!propagation.isOn && !('traceparent' in headers)) return handle(input, context)
     const signalOf = options.timeoutMs === undefined ? undefined : () => context.signal
-    const record = { partition: 0, offset: this.job, headers }
+    const record = { partition: 0, offset: this.job, headers, id: context.id }
     return traceProcessing({ topic, group: GROUP }, [record], () => handle(input, context), signalOf)
   }
 
@@ -142,6 +173,32 @@ export class JobRun {
         return undefined as never
       },
     }
+  }
+
+  /** Rejects at the time limit, in which the blocks of other code do not count. */
+  #limit(timeoutMs: number): Promise<never> {
+    return new Promise((_, reject) => {
+      let [extensions, excusedMs] = [0, 0]
+      const wait = (nowMs: number): void => {
+        this.#timer = after(Math.max(Math.ceil(this.startedMs + timeoutMs + excusedMs - nowMs), 0), onDue)
+      }
+      const onDue = (): void => {
+        const nowMs = this.#host.watch.look()
+        if (this.excusedMs === excusedMs || extensions++ === EXTENSIONS_MAX) return this.#timeOut(reject)
+        excusedMs = this.excusedMs
+        wait(nowMs)
+      }
+      wait(performance.now())
+    })
+  }
+
+  #failForBlock(): Promise<void> | void {
+    const error = blockedError()
+    this.#signal(error)
+    this.#host.watch.maybeWarn(this)
+    // The service may have taken the job back, and then another worker decides about this attempt.
+    if (this.blockedMs >= LONG_BLOCK_MS && this.#host.knowsBlocks) return this.end('release', 0, null, 'culprit')
+    return this.#fail(error)
   }
 
   #timeOut(reject: (error: unknown) => void): void {
@@ -208,10 +265,10 @@ export class JobRun {
   }
 
   /** Only the first outcome counts. */
-  end(kind: OutcomeKind, delayMs = 0, note: JobNote = null): void {
+  end(kind: OutcomeKind, delayMs = 0, note: JobNote = null, blame?: Blame): void {
     if (this.hasOutcome) return
     this.hasOutcome = true
-    this.#host.onOutcome(this, kind, Math.ceil(delayMs), note)
+    this.#host.onOutcome(this, kind, Math.ceil(delayMs), note, blame)
   }
 }
 
@@ -234,6 +291,12 @@ const damagedError = (): WalrusError =>
   new WalrusError(
     'SEGMENT_CORRUPT',
     "the job's record is damaged or missing; run 'walrus verify', and add the job again",
+  )
+
+const blockedError = (): WalrusError =>
+  new WalrusError(
+    'HANDLER_TIMEOUT',
+    'the job blocked its thread for longer than timeoutMs; look for an endless loop in the handler, or raise timeoutMs',
   )
 
 const crashError = (crashes: number): WalrusError =>

@@ -7,7 +7,7 @@ import { isTracing } from '../../runtime/tracing/active-context.js'
 import { isOutage } from '../client/outages.js'
 import { awaitEnd } from '../common/giving-up.js'
 import { type Grant, type Outcome, REQUEST_JOBS_MAX, type TakeReply } from '../common/queue.js'
-import { claimTake, claimWorkerWord, exposeTake } from '../common/worker-relay.js'
+import { WorkerWords } from '../common/worker-words.js'
 import { DeadLetters } from '../groups/dead-letters.js'
 import { type StopOptions, stopDeadlineOf, summaryOf } from '../groups/each/each-options.js'
 import { type GroupClient, memberIdentity, type OpenConsumer } from '../groups/group-client.js'
@@ -15,10 +15,12 @@ import { noteHandler } from '../groups/running-handlers.js'
 import { codecOf } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
 import { JobRun, type RunHost } from './job-run.js'
+import { namedForJobs } from './own-results.js'
 import type { QueueClient } from './queue-client.js'
 import type { FilledWorkOptions, JobHandler } from './queue-options.js'
 import { noteBytes } from './service/queue-format.js'
-import { SuspectTurn, TURN_MS_MAX } from './suspect-turn.js'
+import { type Contender, SuspectTurn, TURN_MS_MAX } from './suspect-turn.js'
+import { ThreadWatch } from './thread-watch.js'
 
 /** A report ends with the outcome that reaches this size. */
 const REPORT_BYTES = 4 * 1024 * 1024
@@ -29,6 +31,8 @@ const CLOSING_FAILURES_MAX = 3
 /** A request that fails for any other reason is repeated. */
 const FATAL =
   /^(UNKNOWN_TOPIC|TOPIC_MISMATCH|FORBIDDEN|UNAUTHENTICATED|UNKNOWN_MESSAGE|INVALID_ARGUMENT|FORMAT_VERSION|STORE_FENCED)$/
+
+type Wanted = 'jobs' | 'suspect' | 'nothing'
 
 /**
  * Runs a queue's jobs in one thread. Create it with `queue.work`.
@@ -47,7 +51,10 @@ export class QueueWorker {
   readonly #service: QueueClient
   readonly #host: RunHost
   readonly #id: number
+  readonly #words: WorkerWords
   readonly #turn: SuspectTurn
+  readonly #contender: Contender
+  readonly #call: (run: JobRun) => Promise<void>
   readonly #forgetHandler: (() => void) | undefined
   /** The jobs whose outcomes are not acknowledged yet. */
   readonly #runs = new Map<number, JobRun>()
@@ -61,6 +68,10 @@ export class QueueWorker {
   #letters: Promise<DeadLetters> | undefined
   #parallel: number
   #sequence = 0
+  /** The last take that `#wake` has ended. */
+  #wokenAt = 0
+  /** What the take in flight asks for. */
+  #wanted: Wanted | undefined
   #hasSuspects = false
   #isReporting = false
   /** A draining worker takes no further job. */
@@ -81,23 +92,41 @@ export class QueueWorker {
     this.#service = service
     this.#parallel = options.parallel
     this.#id = randomId(client.machine)
-    this.#turn = new SuspectTurn(client, () => this.#wake())
+    this.#words = new WorkerWords(client.memory.words)
+    this.#turn = SuspectTurn.of(client)
+    const wordAt = this.#words.claim()
+    this.#contender = {
+      wordAt,
+      busyUntilMs: () => this.#busyUntilMs(),
+      onTurn: () => {
+        if (this.#wanted !== undefined && this.#wokenAt < this.#sequence && this.#wanted !== this.#wants()) this.#wake()
+      },
+    }
     this.#host = {
       client,
       topic: place.config.name,
       codec: codecOf(place.config),
       options,
       handle,
+      watch: ThreadWatch.of(client),
+      wordAt,
+      knowsBlocks: false,
       isCausedByShutdown: (error) => this.#isCausedByShutdown(error),
       deadLetters: () => this.#openLetters(),
       onProgress: (run) => this.#noteProgress(run),
       onGivenUp: (id, error) => this.#maybeWarnOfFailure(id, error),
-      onOutcome: (run, kind, delayMs, note) => {
+      onOutcome: (run, kind, delayMs, note, blame) => {
         if (this.#runs.get(run.job) !== run) return
-        this.#outcomes.push([run, [run.job, run.sequence, kind, delayMs, note, run.mark]])
+        const outcome: Outcome = [run.job, run.sequence, kind, delayMs, note, run.mark]
+        if (blame !== undefined) outcome.push(blame)
+        this.#outcomes.push([run, outcome])
         this.#reportSoon()
       },
     }
+    this.#call = namedForJobs(place.config.name, async (run: JobRun) => {
+      await run.call()
+      this.#onReturned(run)
+    })
     this.#forgetHandler = noteHandler(handle, place.config)
     // Detect the tracing SDK now, because a job without a trace does not check for it.
     isTracing()
@@ -178,18 +207,24 @@ export class QueueWorker {
     })
     keepAlive.hold()
     groups.consumers.add(consumer)
-    const [worker, wordAt] = [this.#id, claimWorkerWord(client.memory.words)]
+    const watched = { topic, hasJobs: () => this.#runs.size > 0 }
+    this.#host.watch.workers.add(watched)
+    this.#turn.join(this.#contender)
+    const [worker, { wordAt }, { timeoutMs }] = [this.#id, this.#host, this.#host.options]
     // This is answered early only if the log closes in another thread.
     client.control
-      .queue({ op: 'attend', topic, createdMs, worker, client: client.client, wordAt, ...memberIdentity() })
+      .queue({ op: 'attend', topic, createdMs, worker, client: client.client, wordAt, timeoutMs, ...memberIdentity() })
       .then(
         () => this.#end(),
         (error) => this.#end(client.isShuttingDown ? undefined : error),
       )
-    this.#takeJobs(wordAt).catch((error) => this.#end(error))
+    this.#takeJobs().catch((error) => this.#end(error))
     await ended
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
+    if (!client.isClosed) this.#words.setCalls(wordAt, 0)
+    this.#host.watch.workers.delete(watched)
+    this.#turn.leave(this.#contender)
     if (this.#suspect === undefined || !this.#calls.has(this.#suspect)) this.#endTurn()
     // After a failure, the jobs return once the service misses the heartbeats.
     if (!client.isClosed) await this.#service.ask({ op: 'leave', worker, isCrash: false }).catch(() => {})
@@ -199,48 +234,63 @@ export class QueueWorker {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  async #takeJobs(wordAt: number): Promise<void> {
-    const { words } = this.#service.client.memory
-    // A take that follows a withdrawn one cannot be withdrawn, so a thread that is always slow still gets jobs.
-    let isExposed = wordAt >= 0
+  async #takeJobs(): Promise<void> {
+    const [turn, contender] = [this.#turn, this.#contender]
+    let isExposed = true
     for (let failures = 0; this.#phase !== 'ended'; ) {
       const sequence = ++this.#sequence
       const running: number[] = []
       const ending: number[] = []
       for (const [job, run] of this.#runs) (run.isAborted || run.hasOutcome ? ending : running).push(job)
-      const takesSuspect = this.#suspect === undefined && this.#turn.isHeld
-      const [worker, parallel, knowsSuspects] = [this.#id, this.#slots(), this.#hasSuspects]
-      if (isExposed) exposeTake(words, wordAt, sequence)
+      const wanted = this.#wants()
+      // A suspect has a slot beside the jobs that it has stopped waiting for, and no other job has one.
+      const parallel = Math.min(
+        this.#slots(),
+        { jobs: REQUEST_JOBS_MAX, suspect: this.#calls.size + 1, nothing: 0 }[wanted],
+      )
+      if (isExposed) this.#words.exposeTake(contender.wordAt, sequence)
       let reply: TakeReply | null
+      this.#wanted = wanted
       try {
         reply = await this.#service.ask({
           op: 'take',
-          worker,
+          worker: this.#id,
           sequence,
           parallel,
           running,
           ending,
-          knowsSuspects,
-          takesSuspect,
+          knowsSuspects: this.#hasSuspects,
+          takesSuspect: wanted === 'suspect',
+          knowsBlocks: true,
         })
         failures = 0
       } catch (error) {
         // Pass the turn on. If there are still suspects, the next reply comes at once and says so.
-        if (this.#suspect === undefined) this.#turn.release()
+        this.#wanted = undefined
         this.#hasSuspects = false
+        if (this.#suspect === undefined) turn.release(contender)
         await this.#pauseAfter(error, failures++)
         continue
       }
-      // The word is no longer this worker's.
+      this.#wanted = undefined
+      // The words are no longer this worker's.
       if ((this.#phase as string) === 'ended' || this.#service.client.isClosed) return this.#end()
-      const isWithdrawn: boolean = isExposed && !claimTake(words, wordAt, sequence)
-      isExposed = wordAt >= 0 && !isWithdrawn
-      if (reply !== null) this.#receive(isWithdrawn ? { ...reply, grants: null } : reply, sequence)
+      const isWithdrawn: boolean = reply !== null && !this.#receive(reply, sequence, isExposed)
+      // A service of 0.7.0 would withdraw every take of a thread that is always slow.
+      isExposed = !isWithdrawn || this.#host.knowsBlocks
       if (this.#suspect !== undefined) continue
-      // Pass the turn on, because this queue may be unable to start its suspects for long.
-      if (takesSuspect || !this.#hasSuspects || this.#phase !== 'working') this.#turn.release()
-      if (this.#hasSuspects && this.#phase === 'working') this.#turn.request()
+      if (!this.#wantsTurn()) turn.release(contender)
+      // This worker may be unable to get a suspect for long.
+      else if (wanted === 'suspect' && this.#wokenAt < sequence) turn.rest(contender)
+      else turn.request(contender)
     }
+  }
+
+  #wants(): Wanted {
+    if (this.#turn.mayStartSuspect(this.#contender)) return 'suspect'
+    // The next free slot is the suspect's.
+    if (this.#hasSuspects && this.#calls.size >= this.#parallel) return 'nothing'
+    return this.#turn.mayStart(this.#contender) ? 'jobs' : 'nothing'
   }
 
   #slots(): number {
@@ -274,38 +324,57 @@ export class QueueWorker {
   }
 
   #wake(): void {
+    this.#wokenAt = this.#sequence
     // If this is lost, so is the take.
     if (this.#phase !== 'ended' && !this.#service.client.isClosed)
       this.#service.ask({ op: 'wake', worker: this.#id, sequence: this.#sequence }).catch(() => {})
   }
 
-  #receive({ grants, lost, cancelled, hasSuspects, isFirst }: TakeReply, sequence: number): void {
+  /** Returns false if the relay has withdrawn jobs. The service takes back all jobs that the next take does not list. */
+  #receive(reply: TakeReply, sequence: number, isExposed: boolean): boolean {
+    const { grants, lost, cancelled, hasSuspects, isFirst, knowsBlocks } = reply
+    const [turn, contender] = [this.#turn, this.#contender]
     this.#hasSuspects = hasSuspects
+    this.#host.knowsBlocks = knowsBlocks === true
     for (const job of cancelled) this.#runs.get(job)?.abort('it was cancelled')
     for (const job of lost) this.#lose(job)
     if (isFirst) for (const run of this.#runs.values()) if (run.progress !== undefined) this.#noteProgress(run)
+    let index = 0
     for (const grant of grants === null ? [] : (unpack(grants) as Grant[])) {
-      // A handler may have closed the worker. The service takes back the jobs that the next take does not list.
-      if (this.#phase !== 'working' || this.#service.client.isShuttingDown) return this.#drain()
+      // A handler may have closed the worker.
+      if (this.#phase !== 'working' || this.#service.client.isShuttingDown) {
+        this.#drain()
+        break
+      }
+      if (isExposed && !this.#words.claimStart(contender.wordAt, sequence, index++)) return false
       const run = new JobRun(this.#host, grant, sequence)
+      this.#countCalls(1)
+      if (!(run.isSuspect ? turn.mayStartSuspect(contender) : turn.mayStart(contender))) {
+        this.#countCalls(0)
+        break
+      }
       this.#lose(run.job)
       this.#runs.set(run.job, run)
       if (run.isSuspect) this.#beginTurn(run)
-      const returned = run.call().then(() => this.#onReturned(run))
-      this.#calls.set(run, returned)
+      this.#calls.set(run, this.#call(run))
     }
+    return true
   }
 
   #lose(job: number): void {
     const run = this.#runs.get(job)
     if (run === undefined || run.hasOutcome) return
     this.#runs.delete(job)
-    run.abort('its worker was silent for too long, or the log has lost its start')
+    run.abort('its worker was silent or blocked for too long, or the log has lost its start')
     this.#maybeEndDraining()
   }
 
   #onReturned(run: JobRun): void {
     this.#calls.delete(run)
+    this.#countCalls(0)
+    if (this.#suspect === undefined && this.#wantsTurn()) this.#turn.request(this.#contender)
+    this.#turn.onReturned()
+    this.#contender.onTurn()
     if (this.#runs.get(run.job) === run) return
     this.#maybeEndTurn(run)
     this.#wake()
@@ -313,6 +382,7 @@ export class QueueWorker {
 
   #beginTurn(run: JobRun): void {
     this.#suspect = run
+    this.#turn.begin()
     if (this.#host.options.timeoutMs === undefined) this.#turnTimer = after(TURN_MS_MAX, () => this.#endTurn())
   }
 
@@ -324,8 +394,26 @@ export class QueueWorker {
   #endTurn(): void {
     this.#turnTimer?.cancel()
     this.#suspect = undefined
-    this.#turn.release()
-    if (this.#hasSuspects) this.#wake()
+    this.#turn.release(this.#contender, this.#wantsTurn())
+  }
+
+  #wantsTurn(): boolean {
+    return this.#hasSuspects && this.#phase === 'working' && this.#calls.size < this.#parallel
+  }
+
+  #busyUntilMs(): number {
+    let untilMs = 0
+    const { timeoutMs = 0 } = this.#host.options
+    for (const { startedMs } of this.#calls.keys())
+      untilMs = Math.max(untilMs, startedMs + Math.max(timeoutMs, TURN_MS_MAX))
+    return untilMs
+  }
+
+  /** Publishes the number of running handlers, and of those that are about to start. */
+  #countCalls(starting: number): void {
+    // Afterwards, the words may be another worker's.
+    if (this.#phase !== 'ended' && !this.#service.client.isClosed)
+      this.#words.setCalls(this.#host.wordAt, this.#calls.size + starting)
   }
 
   #maybeEndDraining(): void {

@@ -294,12 +294,27 @@ export const STORE_WANTED_AT = STORE_DOORBELL_AT + LINE_WORDS
 /** One word per chunk of the arena; see `held-runs.ts`. Written by the owner of the run that begins at that chunk. */
 export const HELD_RUNS_AT = STORE_WANTED_AT + LINE_WORDS
 
-/** One word per worker of a queue; see `log/common/worker-relay.ts`. Written by compare-and-exchange, by the worker and its relay. */
+// The workers of queues; see `log/common/worker-words.ts`. A worker's first word is written by compare-and-exchange, by the worker and its relay.
 export const QUEUE_WORKERS_AT = HELD_RUNS_AT + ARENA_CHUNKS_MAX
 export const QUEUE_WORKERS_MAX = 4096
+/** How many of its handlers are running. Written by the worker, and cleared by its relay when it has left. */
+export const QUEUE_WORKER_CALLS_AT = 1
+/** The sequence of its last take, as a double. Written by the worker. */
+export const QUEUE_WORKER_SEQUENCE_AT = 2
+export const QUEUE_WORKER_WORDS = 4
+/** Which thread may run a job that is a suspect. Written by compare-and-exchange, by the workers' threads and their relay. */
+export const SUSPECT_TURN_AT = QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX * QUEUE_WORKER_WORDS
+// One line per client, written by its thread while that runs jobs.
+const JOB_THREADS_AT = SUSPECT_TURN_AT + LINE_WORDS
+/** Incremented several times a second. */
+export const JOB_THREAD_PULSE_AT = 0
+/** The job that is to blame if the pulse stops: the position of its worker's words or -1, and its number as a double. 0: it has no jobs. */
+export const JOB_THREAD_WORKER_AT = 1
+export const JOB_THREAD_JOB_AT = 2
 
-export const CONTROL_WORDS = QUEUE_WORKERS_AT + QUEUE_WORKERS_MAX
+export const CONTROL_WORDS = JOB_THREADS_AT + CLIENTS_MAX * LINE_WORDS
 
+export const jobThreadAt = (client: number): number => JOB_THREADS_AT + client * LINE_WORDS
 export const writerAt = (writer: number): number => WRITERS_AT + writer * WRITER_WORDS
 export const syncThreadAt = (writer: number, thread: number): number =>
   writerAt(writer) + WRITER_SYNCS_AT + thread * SYNC_WORDS

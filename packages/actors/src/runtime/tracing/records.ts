@@ -12,6 +12,8 @@ interface Position {
 }
 
 interface TracedRecord extends Position {
+  /** A job's id. */
+  readonly id?: string
   readonly headers: Headers | null
 }
 
@@ -81,7 +83,8 @@ export function traceProcessing<Result>(
   }
   if (links.length === 0) return outsideTrace(handle)
   const own = records.length === 1 ? positionOf(records[0]) : { 'messaging.batch.message_count': records.length }
-  const attributes = { 'messaging.consumer.group.name': group, ...own }
+  const attributes: Attributes = { 'messaging.consumer.group.name': group, ...own }
+  if (records[0].id !== undefined) attributes['messaging.message.id'] = records[0].id
   const parent = common === undefined ? EMPTY_CONTEXT : contextOf(common)
   const operation = new TracedOperation({
     name: 'process',

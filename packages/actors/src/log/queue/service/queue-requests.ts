@@ -30,6 +30,7 @@ const isBoolean: Check = (value) => typeof value === 'boolean'
 const isText = (max: number) => (value: unknown) => typeof value === 'string' && value.length <= max
 const isBytes = (max: number) => (value: unknown) => types.isUint8Array(value) && value.length <= max
 const isLimit: Check = (value) => value === Number.POSITIVE_INFINITY || isWhole(1, Number.MAX_SAFE_INTEGER)(value)
+const isOptional = (check: Check) => (value: unknown) => value == null || check(value)
 const isId = isText(ID_LENGTH_MAX)
 const isState: Check = (value) => JOB_STATES.includes(value as never)
 const isClearable: Check = (value) => isState(value) && value !== 'running'
@@ -61,6 +62,11 @@ function isOutcome(value: unknown): boolean {
   return kind === 'done' ? note === null || isResult(note) : kind === 'postpone' || kind === 'release'
 }
 
+function isBlock(value: unknown): boolean {
+  const { sequence, isOver, culprit } = value as Record<string, unknown>
+  return isCount(sequence) && isBoolean(isOver) && (culprit === null || culprit === 'unknown' || isCount(culprit))
+}
+
 /** Each setting's check, and what it wants. */
 export const SETTING_RULES: Record<keyof QueueSettings, [Check, string]> = {
   concurrency: [isLimit, 'a positive integer, or Infinity'],
@@ -88,6 +94,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     ending: isList(isCount),
     knowsSuspects: isBoolean,
     takesSuspect: isBoolean,
+    knowsBlocks: isOptional(isBoolean),
   },
   report: {
     worker: isCount,
@@ -95,7 +102,13 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     progress: isList(isTuple(isCount, isBytes(PROGRESS_BYTES_MAX))),
   },
   wake: { worker: isCount, sequence: isCount },
-  beat: { worker: isCount, host: isText(MEMBER_NAME_MAX), pid: isCount },
+  beat: {
+    worker: isCount,
+    host: isText(MEMBER_NAME_MAX),
+    pid: isCount,
+    withdrawn: isOptional(isTuple(isCount, isCount)),
+    blocked: isOptional(isBlock),
+  },
   withdraw: { worker: isCount, sequence: isCount },
   leave: { worker: isCount, isCrash: isBoolean },
   areNew: { offsets: isList(isCount) },

@@ -1,14 +1,30 @@
 import { assert } from '@walrus-log/core'
-import type { QueueAnswer, QueueOp, QueueOperation, QueuePort, SentStatus, TakeReply } from '../../common/queue.js'
-import { ID_HASH, NUMBER, RECORD_BYTES } from './job-table.js'
+import {
+  type Blame,
+  type Block,
+  type QueueAnswer,
+  type QueueOp,
+  type QueueOperation,
+  type QueuePort,
+  REQUEST_JOBS_MAX,
+  type SentStatus,
+  SUSPECT_CRASHES,
+  type TakeReply,
+  TIMED_OUT,
+} from '../../common/queue.js'
+import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS } from './job-table.js'
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
 import { ANSWER_BYTES } from './queue-views.js'
 
 /** A worker is dead after more checks than this without a request. They are counted, so that a pause of the service blames nobody. */
 const SILENT_TICKS_MAX = 5
-/** After this many checks without a further take, a worker may not have started the jobs of its last one. */
+/**
+ * After this many checks without a further take, a worker may not have started the jobs of its last one. They are withdrawn for an idle worker, and
+ * later for a busy one. Both limits double each time that a job is withdrawn, so that it starts even if all workers are slow.
+ */
 const UNCONFIRMED_TICKS = 2
+const UNCONFIRMED_BUSY_TICKS = 10
 /**
  * The take of a worker with jobs waits for at most this many checks. It may list an earlier run of a job whose present start never reached the worker,
  * and only the next take returns that job.
@@ -16,6 +32,7 @@ const UNCONFIRMED_TICKS = 2
 const BUSY_TAKE_TICKS = 5
 /** How many workers that have left are remembered, because their last requests may arrive late. */
 const LEFT_MAX = 1024
+const BLOCKED_ERROR = 'WalrusError: HANDLER_TIMEOUT: the job blocked its thread for longer than timeoutMs'
 
 export interface Call<Op extends QueueOp = QueueOp> {
   request: QueueOperation<Op>
@@ -55,6 +72,10 @@ interface Worker {
   /** The checks that it may still miss. */
   ticksLeft: number
   ticksSinceGrant: number
+  /** The jobs of the take `grantedAt`, in the order in which it starts them. Empty if an earlier service has granted them. */
+  granted: readonly number[]
+  /** See `TakeRequest`. */
+  knowsBlocks: boolean
 }
 
 /**
@@ -65,11 +86,19 @@ interface Worker {
  */
 export class QueueWorkers {
   readonly #store: { readonly state: QueueState }
-  readonly #port: Pick<QueuePort, 'isGone' | 'claimTicks'>
+  readonly #port: Pick<QueuePort, 'clock' | 'isGone' | 'claimTicks'>
   readonly #workers = new Map<number, Worker>()
   readonly #left = new Set<number>()
+  /** By job: how often it has been withdrawn since its last outcome. */
+  readonly #withdrawals = new Map<number, number>()
+  /** Whether the last `grant` has left a suspect that could start. */
+  #hasSuspects = false
 
-  constructor(store: { readonly state: QueueState }, port: Pick<QueuePort, 'isGone' | 'claimTicks'>, nowMs: number) {
+  constructor(
+    store: { readonly state: QueueState },
+    port: Pick<QueuePort, 'clock' | 'isGone' | 'claimTicks'>,
+    nowMs: number,
+  ) {
     this.#store = store
     this.#port = port
     for (const [job, [id, process, sequence]] of store.state.table.leases) {
@@ -105,6 +134,8 @@ export class QueueWorkers {
       wokenAt: -1,
       ticksLeft: 0,
       ticksSinceGrant: 0,
+      granted: [],
+      knowsBlocks: true,
     }
     worker.process = process
     worker.ticksLeft = SILENT_TICKS_MAX
@@ -121,7 +152,7 @@ export class QueueWorkers {
 
   /** Compares what the worker runs with what the log says. That is all that a takeover needs. */
   take(call: Call<'take'>, nowMs: number): void {
-    const { worker: id, sequence, parallel, running, ending, takesSuspect } = call.request
+    const { worker: id, sequence, parallel, running, ending, takesSuspect, knowsBlocks } = call.request
     if (this.#left.has(id)) return call.resolve(null)
     const worker = this.#workerOf(id, call.process)
     if (sequence < worker.sequence) return call.resolve(null)
@@ -129,25 +160,54 @@ export class QueueWorkers {
     const { leases } = this.#store.state.table
     const held = new Set(running.concat(ending))
     // The reply with such a job never arrived. A repeated take says nothing about the jobs that its first copy was granted.
-    for (const job of worker.jobs.keys())
+    for (const job of lastFirst(worker))
       if (!held.has(job) && leases.get(job)![2] < sequence) this.#end(worker, job, 'release', nowMs)
     const lost = running.filter((job) => !worker.jobs.has(job))
     const cancelled = running.filter((job) => worker.jobs.has(job) && leases.get(job)![3])
-    const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0 }
+    const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0, knowsBlocks: true }
     const isSpent = sequence <= Math.max(worker.grantedAt, worker.wokenAt) || lost.length > 0
     const bytes = isSpent ? ANSWER_BYTES : 0
     worker.take = { call, reply, granted: [], bytes, ticks: 0, takesSuspect, isOver: isSpent }
     worker.sequence = sequence
     worker.parallel = parallel
+    worker.knowsBlocks = knowsBlocks === true
   }
 
   beat(call: Call<'beat'>): void {
-    const { worker: id, host, pid } = call.request
+    const { worker: id, host, pid, withdrawn, blocked } = call.request
     // The relay has stopped, so this does not make it spin.
     if (this.#left.has(id)) return call.resolve(null)
     const worker = this.#workerOf(id, call.process)
     worker.beat?.resolve(null)
     Object.assign(worker, { beat: call, host, pid })
+    if (withdrawn) this.#withdraw(worker, withdrawn[0], withdrawn[1], this.#port.clock.dateMs())
+    if (blocked) this.#takeBack(worker, blocked, this.#port.clock.dateMs())
+  }
+
+  #takeBack(worker: Worker, { sequence, isOver, culprit }: Block, nowMs: number): void {
+    const { leases } = this.#store.state.table
+    // Otherwise it would get the same jobs again.
+    if (worker.take !== undefined && worker.sequence <= sequence) spend(worker.take)
+    for (const job of lastFirst(worker)) {
+      const [, , grantedAt, isCancelled] = leases.get(job)!
+      if (grantedAt > sequence || !(isOver || isCancelled)) continue
+      worker.jobs.delete(job)
+      this.#release(job, culprit === 'unknown' ? 'suspect' : culprit === job ? 'culprit' : undefined, nowMs)
+    }
+  }
+
+  /** Ends a lease. Only a worker can evaluate `retryMs` and write a dead letter, so a culprit is marked for the next one. */
+  #release(job: number, blame: Blame | undefined, nowMs: number): void {
+    const { state } = this.#store
+    const { table } = state
+    const slot = table.slotOf(job)
+    // A worker of 0.7.0 would take the mark for crashes, and fail the job for good.
+    if (blame === 'culprit' && [...this.#workers.values()].some(({ knowsBlocks }) => !knowsBlocks))
+      return state.end(slot, 'retry', nowMs, 0, [BLOCKED_ERROR, null])
+    const before = table.crashesOf(slot)
+    const crashes = blame === 'culprit' ? TIMED_OUT : before + Number(blame === 'suspect' && before < SUSPECT_CRASHES)
+    table.setState(slot, RUNNING, crashes, table.double(slot, TIME_MS))
+    state.end(slot, 'release', nowMs)
   }
 
   report({ worker: id, outcomes, progress }: QueueOperation<'report'>, nowMs: number): void {
@@ -156,12 +216,14 @@ export class QueueWorkers {
     const { state } = this.#store
     worker.ticksLeft = SILENT_TICKS_MAX
     for (const [job, value] of progress) if (worker.jobs.has(job)) worker.jobs.set(job, new Uint8Array(value))
-    for (const [job, sequence, kind, delayMs, note, mark] of outcomes) {
+    for (const [job, sequence, kind, delayMs, note, mark, blame] of outcomes) {
       if (!worker.jobs.has(job) || state.table.leases.get(job)![2] !== sequence) continue
       worker.jobs.delete(job)
       const slot = state.table.slotOf(job)
       const isOwn = mark === undefined || mark === state.table.int(slot, ID_HASH)
-      state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
+      this.#withdrawals.delete(job)
+      if (isOwn && kind === 'release') this.#release(job, blame, nowMs)
+      else state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
     }
   }
 
@@ -174,9 +236,19 @@ export class QueueWorkers {
 
   withdraw({ worker: id, sequence }: QueueOperation<'withdraw'>, nowMs: number): void {
     const worker = this.#workers.get(id)
+    if (worker !== undefined) this.#withdraw(worker, sequence, 0, nowMs)
+  }
+
+  #withdraw(worker: Worker, sequence: number, started: number, nowMs: number): void {
     const { leases } = this.#store.state.table
-    for (const job of worker?.jobs.keys() ?? [])
-      if (leases.get(job)![2] === sequence) this.#end(worker!, job, 'release', nowMs)
+    const withdrawals = this.#withdrawals
+    const unstarted = started === 0 ? lastFirst(worker) : worker.granted.slice(started).reverse()
+    for (const job of unstarted) {
+      if (!worker.jobs.has(job) || leases.get(job)![2] !== sequence) continue
+      this.#end(worker, job, 'release', nowMs)
+      withdrawals.set(job, (withdrawals.get(job) ?? 0) + 1)
+      if (withdrawals.size > REQUEST_JOBS_MAX) withdrawals.delete(withdrawals.keys().next().value!)
+    }
   }
 
   leave({ worker: id, isCrash }: QueueOperation<'leave'>, nowMs: number): void {
@@ -198,8 +270,7 @@ export class QueueWorkers {
   }
 
   #remove(worker: Worker, kind: 'crash' | 'release', nowMs: number): void {
-    // Each goes to the front of its line, so begin with the last.
-    for (const job of [...worker.jobs.keys()].reverse()) this.#end(worker, job, kind, nowMs)
+    for (const job of lastFirst(worker)) this.#end(worker, job, kind, nowMs)
     this.#workers.delete(worker.id)
     worker.take?.call.resolve(null)
     worker.beat?.resolve(null)
@@ -223,8 +294,6 @@ export class QueueWorkers {
   }
 
   tick(nowMs: number): void {
-    let takers = 0
-    for (const { parallel } of this.#workers.values()) if (parallel > 0) takers++
     for (const worker of this.#workers.values()) {
       const { beat, take } = worker
       const isUnclaimed = beat === undefined && worker.sequence < 0
@@ -236,11 +305,24 @@ export class QueueWorkers {
       else if (take !== undefined && (take.takesSuspect || (worker.jobs.size > 0 && ++take.ticks >= BUSY_TAKE_TICKS)))
         take.isOver = true
       if (beat === undefined || worker.jobs.size === 0) continue
-      const isUnconfirmed = worker.sequence <= worker.grantedAt && ++worker.ticksSinceGrant >= UNCONFIRMED_TICKS
+      const isUnconfirmed =
+        worker.sequence <= worker.grantedAt && ++worker.ticksSinceGrant >= this.#patienceWith(worker)
       worker.beat = undefined
       worker.ticksLeft = SILENT_TICKS_MAX - 1
-      beat.resolve(isUnconfirmed && takers > Number(worker.parallel > 0) ? worker.grantedAt : null)
+      beat.resolve(isUnconfirmed ? worker.grantedAt : null)
     }
+  }
+
+  /** After how many checks the jobs of the worker's last take are withdrawn, unless it has started them. */
+  #patienceWith(worker: Worker): number {
+    let [ticks, withdrawals] = [Number.POSITIVE_INFINITY, 0]
+    for (const other of this.#workers.values()) {
+      if (other === worker || other.parallel === 0) continue
+      const isIdle = other.take !== undefined && other.jobs.size < other.parallel
+      ticks = Math.min(ticks, isIdle ? UNCONFIRMED_TICKS : UNCONFIRMED_BUSY_TICKS)
+    }
+    for (const job of worker.granted) withdrawals = Math.max(withdrawals, this.#withdrawals.get(job) ?? 0)
+    return ticks * 2 ** withdrawals
   }
 
   /** Ends the waits of one worker, or of all. */
@@ -260,6 +342,8 @@ export class QueueWorkers {
     for (const worker of this.#workers.values()) {
       const { take } = worker
       if (take === undefined || take.bytes >= ANSWER_BYTES || (forSuspect && !take.takesSuspect)) continue
+      // It first hears of the suspect, which would otherwise never find a free slot.
+      if (!forSuspect && this.#hasSuspects && !take.call.request.knowsSuspects) continue
       if (worker.parallel - worker.jobs.size <= freeMax) continue
       best = worker
       freeMax = worker.parallel - worker.jobs.size
@@ -271,6 +355,7 @@ export class QueueWorkers {
   grant(nowMs: number): void {
     const { state } = this.#store
     for (const isSuspect of state.hasSuspects ? [true, false] : [false]) {
+      this.#hasSuspects = state.hasSuspects && state.mayStart(nowMs) && state.nextSuspect() >= 0
       while (state.mayStart(nowMs)) {
         const slot = isSuspect ? state.nextSuspect() : state.nextJob()
         const worker = slot < 0 ? undefined : this.#freest(isSuspect)
@@ -284,6 +369,7 @@ export class QueueWorkers {
         take.takesSuspect &&= !isSuspect
         worker.jobs.set(job, null)
         worker.grantedAt = worker.sequence
+        worker.granted = take.granted
         worker.ticksSinceGrant = 0
       }
     }
@@ -291,7 +377,7 @@ export class QueueWorkers {
 
   /** Removes and returns the takes that have news. */
   takeAnswered(): Take[] {
-    const { hasSuspects } = this.#store.state
+    const hasSuspects = this.#hasSuspects
     const answered: Take[] = []
     for (const worker of this.#workers.values()) {
       const { take } = worker
@@ -323,6 +409,9 @@ export class QueueWorkers {
     }))
   }
 }
+
+/** A job that returns goes to the front of its line, so begin with the last. */
+const lastFirst = ({ jobs }: Worker): number[] => [...jobs.keys()].reverse()
 
 /** Answers the take in this turn, with no further jobs. */
 function spend(take: Take): void {
