@@ -3,6 +3,7 @@
 import { foundIn } from './world-rule.mjs'
 
 const story = foundIn('shared/relay', 'relay: ')
+const overtaken = foundIn('@actors/entities/overtaken', 'relay: ')
 const unit = foundIn('relay/relays', 'relay: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
@@ -17,15 +18,10 @@ export const RELAY_RULES = [
     'canCheck: «!client.memory.hasStore»',
     'true',
   ]),
-  story('is lost, and nothing follows', 'an unconfirmed answer is appended', [
+  story('appended at once', 'a relayed answer is appended too', [
     'entities/routing/relay-inbox',
-    'const { value, headers, open } = «kept»;',
-    '({ ...kept, headers: { epoch: kept.headers.epoch } })',
-  ]),
-  story('its sender is blocked', 'an answer does not wait for a blocked sender', [
-    'entities/routing/relay-inbox',
-    'if («kept.isSwept»)',
-    'false',
+    '«store.appendAnswer»(entry, value, headers, (error) => {',
+    '(isAhead ? () => done(undefined) : store.appendAnswer.bind(store))',
   ]),
   story('is lost, and nothing follows', 'a sender reads the answers from where the relay saw them end', [
     'entities/routing/answer-follower',
@@ -52,9 +48,24 @@ export const RELAY_RULES = [
     '«sequence === this.#requests++»',
     'true',
   ]),
-  story('has forgotten the confirmed calls', 'a replay forgets the confirmed calls', [
+  overtaken('list as confirmed', 'a replay forgets the confirmed calls', [
     'entities/storage/entity-loader',
     '«this.confirmed.size > 0»',
+    'false',
+  ]),
+  overtaken('keep their place', 'an event lists the earlier messages without an event', [
+    'entities/storage/entry',
+    '«this.eventless.add(call)»',
+    '0',
+  ]),
+  overtaken('keep their place', 'a stored state has the overtaken messages', [
+    'entities/storage/entity-state',
+    '«this.overtaken.store(encodePast)»',
+    'undefined',
+  ]),
+  overtaken('a handler that awaits', 'without reentrancy, an event waits for earlier answers', [
+    'entities/storage/partition-store',
+    '«this.#type.options.reentrant === false»',
     'false',
   ]),
   unit('releases answers in order', 'a proven answer waits behind the held ones', [

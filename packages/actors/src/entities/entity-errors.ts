@@ -27,6 +27,14 @@ export function alreadyDone(method: string): WalrusError {
   )
 }
 
+/** For a message that stored nothing, and cannot run again in its place among the entity's events. */
+export function overtakenError(method: string): WalrusError {
+  return new WalrusError(
+    'ACTOR_FAILED',
+    `'${method}' stored no event, and its answer was lost in a failure; later messages have taken effect since, so send it again if it still applies`,
+  )
+}
+
 /** For an entity that may run in another process. */
 export function unknownHandlerError(method: string): WalrusError {
   return new WalrusError(

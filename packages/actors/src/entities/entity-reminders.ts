@@ -168,9 +168,9 @@ export class EntityReminders implements ReminderStore {
     if (this.#holdsFor(cause)) this.#flush(cause, true)
   }
 
-  abort(cause: EventCause | undefined): void {
+  abort(cause: EventCause | undefined, isDropped?: (name: string) => boolean): void {
     if (!this.#holdsFor(cause)) return
-    this.#held = this.#held.filter((held) => held.cause !== cause)
+    this.#held = this.#held.filter((held) => held.cause !== cause || isDropped?.(held.change[0]) === false)
     this.#store.entries.trackReminders(this.#entity.entry)
   }
 
@@ -318,6 +318,7 @@ export class EntityReminders implements ReminderStore {
     if (this.#entity.refusal !== undefined) return this.abort(cause)
     const changes = this.changesOf(cause)
     if (changes.length === 0) return
+    this.#entity.entry.deleteEventless((cause as Handling | undefined)?.message.call)
     this.#writeAlone(changes, causeHeaders(cause, { isAtOnce, events: [] }), this.#noteWriting(cause, changes))
   }
 

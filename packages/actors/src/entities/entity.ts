@@ -9,10 +9,17 @@ import { withRecordGetters } from '../system/kernel/received-records.js'
 import type { EntityCrashGuard, GuardedEntity } from './crash-guard.js'
 import { type AwaitedCommand, Deadlocks, PROBE_METHOD } from './deadlocks.js'
 import type { OpenWork } from './drain.js'
-import { alreadyDone, encodedAnswer, incarnationEndedError, isOutage, mailboxFullError } from './entity-errors.js'
+import {
+  alreadyDone,
+  encodedAnswer,
+  incarnationEndedError,
+  isOutage,
+  mailboxFullError,
+  overtakenError,
+} from './entity-errors.js'
 import { causeHeaders, DueReminder, EntityReminders } from './entity-reminders.js'
 import { type EntityType, encodeInPool, encodeValue, requireRoom } from './entity-type.js'
-import { Handling, pendingCommandOf, TRACED_EVENT_OVERHEAD_BYTES, withTrace } from './handling.js'
+import { Handling, overtakenCommandOf, pendingCommandOf, TRACED_EVENT_OVERHEAD_BYTES, withTrace } from './handling.js'
 import { interruptedError } from './interruptions.js'
 import type { LocalAnswers } from './routing/local-answers.js'
 import type { EntityMessage } from './routing/messages.js'
@@ -36,7 +43,7 @@ export interface ShardContext {
   /** Set if the shard has failed. */
   readonly failure: Error | undefined
   spawn(key: string): Cell
-  /** Appends the answer, or relays it if its message came that way. */
+  /** Appends the answer, and relays it too if its message came that way. */
   sendAnswer(
     entry: KeyEntry,
     value: Uint8Array,
@@ -306,10 +313,21 @@ export class Entity implements JournalStore, GuardedEntity {
     const answer = memory.answerOf(id)
     const begun = memory.begunOf(id)
     if (answer !== undefined) this.#reply(message, unpack(answer), undefined)
-    else if (begun === undefined) return false
+    else if (begun === undefined) return this.#isOvertakenForGood(handling)
     else if (begun.past === undefined) this.#reply(message, undefined, alreadyDone(message.method))
     else handling.unanswered = pendingCommandOf(begun.past)
     return handling.unanswered === undefined
+  }
+
+  /** Lets an overtaken message run on the state that it saw before. Refuses it, and returns true, if that state is gone. */
+  #isOvertakenForGood(handling: Handling): boolean {
+    const { message } = handling
+    const { overtaken } = this.entry.memory!
+    if (message.call === undefined || !overtaken?.has(message.call)) return false
+    const past = overtaken.pastOf(message.call)
+    if (past === undefined) this.#reply(message, undefined, overtakenError(message.method))
+    else handling.unanswered = overtakenCommandOf(past)
+    return past === undefined
   }
 
   onHandled(handling: Handling, answer: unknown, failure: Error | undefined): void {
@@ -339,7 +357,9 @@ export class Entity implements JournalStore, GuardedEntity {
         (error as WalrusError | undefined)?.field === 'answer' ? undefined : error,
       )
     if (error !== undefined) return this.#finish(handling, undefined, error)
-    if (handling.unanswered?.isFound === false) return this.#finish(handling, undefined, alreadyDone(message.method))
+    const { unanswered } = handling
+    if (unanswered?.isFound === false)
+      return this.#finish(handling, undefined, (unanswered.overtaken ? overtakenError : alreadyDone)(message.method))
     if (message.id === undefined) return this.#finish(handling, answer, undefined)
     // Store the answer first, so that a duplicate gets the same answer even after a crash.
     const { store } = this.#shard
@@ -399,7 +419,9 @@ export class Entity implements JournalStore, GuardedEntity {
     const headers: AnswerHeaders = { epoch: store.epoch, call }
     if (isError(bytes)) headers.isRefusal = true
     const value = isError(bytes) ? encodeValue(encodeError(bytes)) : bytes
-    this.#shard.sendAnswer(this.entry, value, headers, this.#proofOf(message), () => this.#close(message))
+    const proof = this.#proofOf(message)
+    if (proof === 'none') this.entry.addEventless(message)
+    this.#shard.sendAnswer(this.entry, value, headers, proof, () => this.#close(message))
   }
 
   #proofOf({ call, source, position }: EntityMessage): Proof {
@@ -444,7 +466,9 @@ export class Entity implements JournalStore, GuardedEntity {
     if (!hasReminders && this.#once === undefined && this.#moreOnce === undefined) return undefined
     const replyTo = this.#shard.kernel.asks.replyTargetOf(this.#cell?.current?.ask ?? 0)
     const isOwn = replyTo instanceof Handling && replyTo.store === this
-    return isOwn && (hasReminders || replyTo.id !== undefined) ? replyTo : undefined
+    if (!isOwn) return undefined
+    if (replyTo.unanswered === undefined) this.entry.addEventless(replyTo.message)
+    return hasReminders || replyTo.id !== undefined ? replyTo : undefined
   }
 
   useReminders(): EntityReminders {
@@ -499,6 +523,7 @@ export class Entity implements JournalStore, GuardedEntity {
         return refuseSoon(decision, this.#refuseEvents(error))
       }
     }
+    entry.deleteEventless((decision.cause as Handling | undefined)?.message.call)
     this.#shard.store.appendEvents(entry, values, headers, reminders?.attachChanges(decision, changes!) ?? decision)
   }
 

@@ -8,6 +8,7 @@ import { toError } from '../system/kernel/errors.js'
 import { encodeValue } from './entity-type.js'
 import type { EntityMessage } from './routing/messages.js'
 import type { EventHeaders, MessageId, PendingMessage } from './storage/entity-state.js'
+import type { OvertakenPast } from './storage/overtaken-calls.js'
 import type { SourcePosition } from './storage/source-offsets.js'
 
 /** The entity that is handling the message. */
@@ -92,4 +93,8 @@ export function pendingCommandOf({ before, events: stored }: NonNullable<Pending
     }
   }
   return { before, hasEvents, isFound: false }
+}
+
+export function overtakenCommandOf({ before, hasChanged }: OvertakenPast): PendingCommand {
+  return { before, hasEvents: (events) => events.length === 0, isFound: false, overtaken: { hasChanged } }
 }

@@ -285,8 +285,7 @@ class Shard implements MessageRouter, ShardContext, Drainable {
     const { key, bytes } = record
     this.store.noteMessage(record.offset, key, bytes)
     if (epoch !== this.store.epoch) return this.#announceEpoch()
-    if (!this.#order.admits(headers)) return this.#relay?.onRepeat(call)
-    if (!this.#wants(headers)) return
+    if (!this.#order.admits(headers) || !this.#wants(headers)) return
     let message: EntityMessage
     try {
       message = messageOfInbox(keyText(key!), record.value, bytes!.length, call).from(headers)

@@ -178,8 +178,8 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
   }
 
   /**
-   * Reruns a handler whose events are already stored, to recover an answer that was lost in a crash. The handler sees the same state as in
-   * its first run. The events that it persists synchronously are not appended, and it may continue only if they match the stored events.
+   * Reruns a handler whose events, if any, are already stored, to recover an answer that was lost in a crash. The handler sees the same state
+   * as in its first run. The events that it persists synchronously are not appended, and it may continue only if they match the stored events.
    */
   #runForAnswer(code: Handler, self: unknown, args: unknown[], cause: EventCause, unanswered: PendingCommand): unknown {
     const present = this.#commits
@@ -190,13 +190,20 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
     try {
       result = this.#within(cause, this.#store.beginCommand?.(), code, self, args)
       unanswered.isFound = true
-    } catch {
-      // Ignore the error. The first run did not throw, so this run has diverged and cannot recover the answer.
+    } catch (error) {
+      // A first run that stored events did not throw, so this run has diverged and cannot recover the answer.
+      if (unanswered.overtaken !== undefined) {
+        past.abort(toError(error))
+        this.#store.reminders?.abort(cause)
+        throw error
+      }
+    } finally {
+      this.#commits = present
     }
-    this.#commits = present
     const commit = past.end()
-    this.#store.reminders?.abort(cause)
     unanswered.isFound &&= unanswered.hasEvents(commit?.events ?? [])
+    // An overtaken command has not stored its changes of reminders. They still count, except where a later change has replaced them.
+    this.#store.reminders?.abort(cause, unanswered.isFound ? unanswered.overtaken?.hasChanged : undefined)
     if (unanswered.isFound) {
       if (commit !== undefined) past.settle(commit)
       return result

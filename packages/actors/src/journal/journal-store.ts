@@ -11,7 +11,7 @@ export interface JournalStore {
   recover(): Recovery | Promise<Recovery>
   /** Calls the user's `apply`, and adds the event's location to errors. `ahead` counts the earlier events that are not appended yet. */
   apply(state: unknown, event: unknown, ahead: number): unknown
-  /** The message whose handler is about to run, if it is deduplicated or may change reminders. */
+  /** Called when a handler is about to run. Returns its message, if it is deduplicated or may change reminders. */
   currentCause(): EventCause | undefined
   /** Called before a handler, timer or hook runs. The result becomes the `command` of its trace. */
   beginCommand?(): object | undefined
@@ -46,17 +46,19 @@ export interface EventCause {
   readonly isOver: boolean
   /** Whether it was refused because its actor is restarting or stopping. Its handler may still be running. */
   readonly isAbandoned: boolean
-  /** Set if its events are already stored. */
+  /** Set if its events, or later ones, are already stored. */
   readonly unanswered: PendingCommand | undefined
 }
 
-/** A command whose events were stored, but whose answer was lost in a crash. */
+/** A command whose answer was lost in a crash, after its own events or later ones were stored. */
 export interface PendingCommand {
   /** The state that its handler saw. */
   readonly before: unknown
   hasEvents(events: readonly unknown[]): boolean
   /** Whether rerunning the handler has recovered the command's answer. The incarnation sets it. */
   isFound: boolean
+  /** Set if only later events were stored. `hasChanged` says whether they set or cancelled this reminder. */
+  readonly overtaken?: { hasChanged(name: string): boolean }
 }
 
 export interface ReminderTime {
@@ -98,8 +100,8 @@ export interface ReminderStore {
   cancel(cause: EventCause | undefined, name: string): void
   /** Stores the buffered changes that were not stored with an event. Called when a command returns, unless it returns its own promise. */
   commit(cause: EventCause | undefined): void
-  /** Discards the buffered changes. */
-  abort(cause: EventCause | undefined): void
+  /** Discards the buffered changes, or those to the reminders that `isDropped` selects. */
+  abort(cause: EventCause | undefined, isDropped?: (name: string) => boolean): void
   /** Whether the message is a reminder that was cancelled or replaced while it waited in the mailbox. */
   isObsolete(cause: EventCause | undefined): boolean
   /** Undefined if the message is not a reminder. */

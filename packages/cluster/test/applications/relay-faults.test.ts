@@ -2,7 +2,6 @@
 
 import { defineJournaledActor, type Walrus } from '@walrus-log/actors'
 import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
-import { unpack } from '@walrus-log/actors/internal/log/values/msgpack.js'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Relays } from '#cluster/relay/relays.js'
 import { scene } from '../shared/two-processes.js'
@@ -41,10 +40,11 @@ const counter = defineJournaledActor<Counter, number, number>({
 const openCounters = (walrus: Walrus, threads = 1) =>
   walrus.entities(counter, { topic: 'counters', partitions: 1, threads })
 
-test('after a crash, an entity has forgotten the confirmed calls that only set a reminder', async () => {
+test('after a crash, an entity has forgotten the answered calls that only set a reminder', async () => {
   const { host, owner, walrus, sharer, run } = await scene()
   const a = (await run(() => openCounters(walrus))).get('a')
   for (let call = 0; call < 50; call++) await run(() => a.ask.addTomorrow())
+  await host.pass(50)
   host.kill(sharer)
   const remembered = await owner.run(async () => {
     const counters = await openCounters(owner.walrus)
@@ -53,10 +53,9 @@ test('after a crash, an entity has forgotten the confirmed calls that only set a
     let done: unknown
     for await (const batch of (await owner.walrus.topic('counters.states')).read())
       for (const { keyText, headers } of batch) if (keyText === 'a') done = headers?.['done']
-    return (unpack(done as Uint8Array) as { begun: unknown[] }).begun
+    return done
   })
-  // Confirmations are stored 16 at a time.
-  expect(remembered).toHaveLength(50 % 16)
+  expect(remembered).toBeUndefined()
 })
 
 test('a malformed message is refused, and does not fail the shard', async () => {

@@ -45,15 +45,15 @@ async function begin(scene: Scene, right: 'ask' | 'askOnly') {
 
 for (const right of ['ask', 'askOnly'] as const) {
   test(
-    `with a token for ${right}, a read appends nothing and a write only its event`,
+    `with a token for ${right}, no message goes through the inbox`,
     story(1, async (scene) => {
       const { run, entities, ends } = await begin(scene, right)
-      const [events, ...others] = await ends()
+      await scene.world.pass(100)
+      const [events, inbox, answers] = await ends()
       expect(await run(() => entities.get('a').ask.total())).toBe(1)
-      expect(await ends()).toEqual([events, ...others])
       expect(await run(() => entities.get('a').ask.add())).toBe(2)
       await scene.world.pass(3000)
-      expect(await ends()).toEqual([events + 1, ...others])
+      expect(await ends()).toEqual([events + 1, inbox, answers + 2])
     }),
   )
 }
@@ -73,10 +73,10 @@ test(
 
     // The sender returns to the relay.
     await scene.world.pass(3000)
-    const before = await ends()
+    const [events, inbox, answers] = await ends()
     expect(await run(() => ask.total())).toBe(3)
     expect(await run(() => endOf(entities.delete('a')))).toMatchObject(forbidden('--ask k'))
-    expect(await ends()).toEqual(before)
+    expect(await ends()).toEqual([events, inbox, answers + 1])
   }),
 )
 

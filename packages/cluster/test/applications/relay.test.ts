@@ -120,7 +120,7 @@ class Scene {
     const topics = SUFFIXES.map((suffix) => this.topic + suffix)
     const before = await this.#partitionsOf(topics)
     await work()
-    // An answer that was not confirmed would be appended by now.
+    // The answers are relayed before they are durable.
     await this.world.pass(2000)
     return (await this.#partitionsOf(topics)).map(({ next }, index) => next! - before[index].next!)
   }
@@ -154,14 +154,14 @@ class Scene {
 const story = (run: (scene: Scene) => Promise<void>) => (): Promise<void> => withProcesses(() => run(new Scene()))
 
 test(
-  'a writing ask appends one record, and a read none',
+  'an ask appends its events and its answer, but no message',
   story(async (scene) => {
     await scene.begin(3)
     const thrice = (ask: (application: Application) => Promise<number>) => async () => {
       for (const application of [scene.sender, scene.runner, scene.sender]) await ask(application)
     }
-    expect(await scene.appendsOf(thrice((application) => application.add(1)))).toEqual([3, 0, 0, 0])
-    expect(await scene.appendsOf(thrice((application) => application.sum()))).toEqual([0, 0, 0, 0])
+    expect(await scene.appendsOf(thrice((application) => application.add(1)))).toEqual([3, 0, 3, 0])
+    expect(await scene.appendsOf(thrice((application) => application.sum()))).toEqual([0, 0, 3, 0])
   }),
 )
 
@@ -179,14 +179,13 @@ test(
     expect(sent).not.toHaveBeenCalled()
     expect(disk.calls).toBe(before.calls)
     expect((world.events - before.events) / 40).toBeLessThan(15)
-    expect(await scene.appendsOf(() => sender.sum())).toEqual([0, 0, 0, 0])
+    expect(await scene.appendsOf(() => sender.sum())).toEqual([0, 0, 1, 0])
   }),
 )
 
-// The next shard runs the handler again for its answer, but skips the events that are stored.
 test.each([
   ['does not run the handler twice', false],
-  ['stores no event twice if its shard dies too', true],
+  ['does not run the handler twice if its shard dies too', true],
 ])('a lost reply %s', (_, isShardLost) =>
   story(async (scene) => {
     await scene.begin(1)
@@ -202,7 +201,7 @@ test.each([
     world.net.cut.clear()
     expect(await world.settled('the answer', added)).toBe(11)
     expect(await sender.sum()).toBe(11)
-    expect([runner.runs, standby.runs]).toEqual(isShardLost ? [['add'], ['add', 'sum']] : [['add', 'sum'], []])
+    expect([runner.runs, standby.runs]).toEqual(isShardLost ? [['add'], ['sum']] : [['add', 'sum'], []])
   })(),
 )
 
@@ -284,12 +283,12 @@ test(
     world.start(world.nodes[0])
     expect(await sender.sum()).toBe(1)
     await world.pass(6000)
-    expect(await scene.appendsOf(() => sender.sum())).toEqual([0, 0, 0, 0])
+    expect(await scene.appendsOf(() => sender.sum())).toEqual([0, 0, 1, 0])
   }),
 )
 
 test.each([
-  ['relays reads', true, [0, 0, 0, 0]],
+  ['relays reads', true, [0, 0, 1, 0]],
   ['is not asked to relay if it has that version too', false, [0, 0, 1, 1]],
 ])('beside nodes of protocol version 5, the leader of the answers %s', (_, isUpgraded, appends) =>
   story(async (scene) => {

@@ -125,20 +125,14 @@ test.runIf(EARLIER !== undefined)(
 )
 
 test.runIf(EARLIER !== undefined)(
-  'a shard of the last release replays events that list confirmed messages',
+  'a shard of the last release continues the entities of this build after a kill',
   async () => {
     const directory = temporaryDirectory()
     const present = await startService('@walrus-log/actors', directory, 'present', new Set())
-    // A partition lists 16 at once, and each round has two messages for one of two partitions.
-    await present.until('has confirmed enough answers', () => present.state.rounds >= 40)
     const { length: rounds } = await present.finish('kill')
 
     const earlier: typeof import('@walrus-log/actors') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
     await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-    let lists = 0
-    for await (const batch of (await walrus.topic('counters')).read())
-      for (const { headers } of batch) if (headers?.['confirmed'] !== undefined) lists++
-    expect(lists).toBeGreaterThan(0)
     const counter = earlier.defineJournaledActor<{ add(): number }, number, number, undefined>({
       initial: 0,
       apply: (count, added) => count + added,

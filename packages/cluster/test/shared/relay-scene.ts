@@ -12,9 +12,13 @@ interface Counter {
   add(label: string, padding?: Uint8Array): number
   addAfter(ms: number): number
   count(): number
+  /** Answers with the number of its runs in this scene. */
+  countRuns(): number
   /** Like `add`, with an answer of this size. */
   addAndPad(bytes: number): Uint8Array
 }
+
+let runs = 0
 
 const counter = defineJournaledActor<Counter, number, string>({
   initial: 0,
@@ -26,6 +30,7 @@ const counter = defineJournaledActor<Counter, number, string>({
       return persist('late', (count) => count)
     },
     count: () => state(),
+    countRuns: () => ++runs,
     addAndPad: (bytes) => persist('padded', () => new Uint8Array(bytes)),
   }),
 })
@@ -70,6 +75,7 @@ interface RelaySceneOptions {
 }
 
 export async function relayScene({ durability, ...given }: RelaySceneOptions = {}) {
+  runs = 0
   const parts = await scene(given)
   const { host, start } = parts
   const lose = lossyRelays()
@@ -88,7 +94,7 @@ export async function relayScene({ durability, ...given }: RelaySceneOptions = {
         for (const { value, headers } of batch) records.push({ value, headers })
       return records
     })
-  /** The number of records in each topic, once the shard has appended what it keeps, and each lost call has failed. */
+  /** The number of records in each topic, once each lost call has failed. */
   async function lengths() {
     await host.pass(LOST_CALL_MS)
     const length = async (suffix: string) => (await recordsOf(`counters${suffix}`)).length
@@ -113,7 +119,7 @@ export async function relayScene({ durability, ...given }: RelaySceneOptions = {
     async expectRelayed(): Promise<void> {
       const before = await lengths()
       await parts.run(() => a.ask.count())
-      expect(await lengths()).toEqual(before)
+      expect(await lengths()).toEqual({ ...before, answers: before.answers + 1 })
     },
   }
 }

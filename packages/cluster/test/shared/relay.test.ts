@@ -1,6 +1,5 @@
 // Stories of the relay on a simulated shared log. `actors/entities/routing/messages.ts` describes the protocol.
 
-import { unpack } from '@walrus-log/actors/internal/log/values/msgpack.js'
 import { describe, expect, test } from 'vitest'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
 import { type Mail, openCounters, relayScene } from './relay-scene.js'
@@ -15,36 +14,28 @@ const OPENED = { events: 0, inbox: 0, answers: 1 }
 
 describe('records', () => {
   test.each([true, false])(
-    'a writing ask appends one and a read none, from the first ask (direct: %s)',
+    'an ask appends its events and its answer, but no message, from the first ask (direct: %s)',
     async (isDirect) => {
       const { a, runner, run, recordsOf, lengths } = await relayScene({ isDirect })
       expect(await run(() => a.ask.add('first'))).toBe(1)
       expect(await runner.run(() => runner.a.ask.count())).toBe(1)
-      expect(await lengths()).toEqual({ ...OPENED, events: 1 })
+      expect(await lengths()).toEqual({ ...OPENED, events: 1, answers: 3 })
       expect(await run(() => Promise.all(named('next', 50).map((label) => a.ask.add(label))))).toHaveLength(50)
       expect(await run(() => a.ask.count())).toBe(51)
-      expect(await lengths()).toEqual({ ...OPENED, events: 51 })
+      expect(await lengths()).toEqual({ ...OPENED, events: 51, answers: 54 })
       // The crash guard's mark.
       expect(await recordsOf('counters.states')).toHaveLength(1)
     },
   )
 
-  test('with a mirror, a read appends one too', async () => {
-    const { a, run, lengths } = await relayScene({ options: { store: STORE } })
-    await run(() => a.ask.add('first'))
-    expect(await lengths()).toEqual({ ...OPENED, events: 1 })
-    expect(await run(() => a.ask.count())).toBe(1)
-    expect(await lengths()).toEqual({ ...OPENED, events: 1, answers: 2 })
-  })
-
-  test('a handler that takes minutes appends one', async () => {
+  test('a handler that takes minutes stays with the relay', async () => {
     const { a, host, begin, done, lengths } = await relayScene()
     const startMs = host.clock.nowMs()
     const answered = begin(() => a.ask.with(PATIENT).addAfter(150_000)).then((count) => [count, host.clock.nowMs()])
     await host.pass(149_000)
     const [count, endMs] = await done(answered)
     expect([count, endMs - startMs >= 150_000]).toEqual([1, true])
-    expect(await lengths()).toEqual({ ...OPENED, events: 1 })
+    expect(await lengths()).toEqual({ ...OPENED, events: 1, answers: 2 })
   })
 })
 
@@ -142,7 +133,7 @@ describe('each message is handled once and in order', () => {
     },
   )
 
-  test('if its sender is blocked for longer than the relay keeps answers', async () => {
+  test('if its sender is blocked for longer than its session lasts', async () => {
     const { a, host, sharer, runner, begin, done, lengths } = await relayScene()
     const asked = begin(() => a.ask.with(PATIENT).addAfter(2000))
     await host.pass(100)
@@ -194,7 +185,7 @@ describe('each message is handled once and in order', () => {
       run(() => Promise.all([a.ask.add('before'), ask(), a.ask.add('after')]))
     expect(await around(() => a.ask.add('large', new Uint8Array(MIB)))).toEqual([1, 2, 3])
     expect((await around(() => a.ask.addAndPad(MIB / 2)))[1].length).toBe(MIB / 2)
-    expect(await lengths()).toEqual({ ...OPENED, events: 6 })
+    expect(await lengths()).toEqual({ ...OPENED, events: 6, answers: 7 })
     expect((await around(() => a.ask.addAndPad(2 * MIB)))[1].length).toBe(2 * MIB)
     await expectRelayed()
     expect(await around(() => a.ask.add('large', new Uint8Array(3 * MIB)))).toEqual([10, 11, 12])
@@ -203,19 +194,29 @@ describe('each message is handled once and in order', () => {
   })
 })
 
-test('after a crash, an entity has forgotten the confirmed calls, and does not repeat an unconfirmed one', async () => {
+test('after a crash, an entity has forgotten the answered calls, and does not repeat one whose answer was lost', async () => {
   const { a, host, runner, run, begin, until, done, lose, labels, recordsOf, startWith } = await relayScene()
   const next = await startWith(1)
-  for (const label of named('confirmed', 100)) await run(() => a.ask.add(label))
+  for (const label of named('answered', 100)) await run(() => a.ask.add(label))
   const isLost = lose("the answer's delivery")
-  const asked = begin(() => a.ask.with(PATIENT).add('unconfirmed'))
+  const asked = begin(() => a.ask.with(PATIENT).add('lost'))
   await until(isLost)
   host.kill(runner.sharer)
   expect(await done(asked)).toBe(101)
   expect(await labels()).toHaveLength(101)
+  expect(await run(() => a.ask.with(PATIENT).count())).toBe(101)
   await next.run(() => next.walrus.close())
   const state = (await recordsOf('counters.states')).findLast(({ value }) => value === 101)!
-  const { begun } = unpack(state.headers!['done'] as Uint8Array) as { begun: unknown[] }
-  // Confirmations are stored 16 at a time.
-  expect(begun.length).toBeLessThanOrEqual(16)
+  expect(state.headers).not.toHaveProperty('done')
+})
+
+test('an answer is appended at once, so a kill does not repeat a finished handler whose sender has no answer yet', async () => {
+  const { a, host, runner, run, begin, done, lose, startWith } = await relayScene()
+  await startWith(1)
+  await run(() => a.ask.count())
+  lose("the answer's delivery")
+  const asks = begin(() => Promise.all([a.ask.with(PATIENT).countRuns(), a.ask.with(PATIENT).add('later')]))
+  await host.pass(30)
+  host.kill(runner.sharer)
+  expect(await done(asks)).toEqual([1, 1])
 })

@@ -9,7 +9,8 @@
 //   2. A sender notes the end of the answers, follows them, and appends messages with the newest epoch that it has seen.
 //   3. The shard handles the messages of its own epoch. It replies to others by announcing its epoch again.
 //   4. A sender that sees a newer epoch has read all answers of earlier shards. It resends its unanswered messages in order.
-//   5. Events carry the number of their message, so the new shard knows which of those messages were already handled.
+//   5. Events carry the number of their message, so the new shard knows which of those messages were already handled. They also list the
+//      earlier messages that have neither an event nor a durable answer (`storage/overtaken-calls.ts`).
 //   6. If an append fails, the sender appends all its unanswered messages again. Each names its sender and its predecessor, so the shard
 //      accepts them once and in order (`inbox-order.ts`).
 //   7. A draining shard accepts only messages from entities. The others reach the next shard through step 4.
@@ -18,8 +19,8 @@
 // While the shard serves at a relay (`log/common/relay.ts`), the same messages and answers take that way instead:
 //
 //   9. A sender uses one way at a time, and sends all its unanswered messages again when it changes ways. Step 6 keeps them in order.
-//  10. The shard keeps each relayed answer, and the entity each message that stored events, until the sender has confirmed the answer. If that
-//      takes a second, or the shard's session ends, the answer is appended after all.
+//  10. The shard appends each answer too, but usually relays it without waiting for that. A sender confirms its answers only for a shard of
+//      0.7.0, which appends those that stay unconfirmed for a second.
 //  11. A sender whose session ends reads the answers from where the relay last saw them end. It takes an epoch from the relay only while
 //      none of its messages may be answered in the log, so step 4 still holds.
 //  12. If a message stored no event, the relay checks that the shard is not fenced before it passes the answer on.

@@ -16,12 +16,10 @@ import type { PartitionStore } from '../storage/partition-store.js'
 import { type EntityMessage, type InboxHeaders, messageOfInbox, type RelayedAnswers } from './messages.js'
 import { RelaySession } from './relay-session.js'
 
-/** An answer that is still unconfirmed at its second sweep is appended. */
-const SWEEP_MS = 500
 /** A larger answer goes through the log. */
 const ANSWER_BYTES_MAX = 1024 * 1024
-/** The limit on the unconfirmed answers, including `ANSWER_OVERHEAD_BYTES` for each. Further answers go through the log. */
-const KEPT_BYTES_MAX = 16 * 1024 * 1024
+/** The limit on the answers that are relayed but not durable yet, with `ANSWER_OVERHEAD_BYTES` for each. Further ones wait for their append. */
+const AHEAD_BYTES_MAX = 16 * 1024 * 1024
 const ANSWER_OVERHEAD_BYTES = 256
 /** Answers of this size are sent before their turn ends. */
 const OUTBOX_BYTES_FULL = 256 * 1024
@@ -31,21 +29,12 @@ const PAUSE_MS_MIN = 20
 const PAUSE_MS_MAX = 5000
 
 /**
- * What shows that an answer is not from a fenced shard. `events`: the message has stored events. `append`: the answer must be appended
- * anyway. `none`: nothing yet.
+ * What shows that an answer is not from a fenced shard. `events`: the message has stored events. `append`: the answer must be durable
+ * first anyway. `none`: nothing yet.
  */
 export type Proof = 'events' | 'append' | 'none'
 
 type Done = (error: Error | undefined) => void
-
-interface KeptAnswer {
-  readonly sender: number
-  readonly value: Uint8Array
-  readonly headers: AnswerHeaders
-  /** Set while the entity remembers the call, and its message stays open. */
-  readonly open: { entry: KeyEntry; done: Done } | undefined
-  isSwept: boolean
-}
 
 export interface RelayInboxOptions {
   kernel: Pick<KernelParts, 'setAlarm' | 'services'>
@@ -61,23 +50,20 @@ export interface RelayInboxOptions {
 /**
  * Owned by the shard.
  *
- * Invariants: each answer is confirmed by its sender, or else appended. A call is in `#senders` from its arrival until its answer, and then
- * in `#kept` until one of the two has happened. Both are empty without a `#session`.
+ * Invariants: each answer is appended in the turn in which it is given, because until then a crash makes its handler run again. A call is
+ * in `#senders` from its arrival until its answer. That map is empty without a `#session`.
  */
 export class RelayInbox {
   readonly #options: RelayInboxOptions
   /** The session of each unanswered call's sender. */
   readonly #senders = new Map<number, number>()
-  /** By call, oldest first. */
-  readonly #kept = new Map<number, KeptAnswer>()
-  #keptBytes = 0
+  #aheadBytes = 0
   /** This turn's answers, by session. */
   readonly #outbox = new Map<number, { answers: RelayedAnswers | null; isProven: boolean }>()
   #outboxBytes = 0
   #session: RelaySession | undefined
   #failures = 0
   #pause: Alarm | undefined
-  #sweep: Alarm | undefined
   #onStarted: ((isAccepted: boolean) => void) | undefined
 
   constructor(options: RelayInboxOptions) {
@@ -125,7 +111,6 @@ export class RelayInbox {
   #takeAll(parcels: Parcel[]): void {
     for (const [session, bytes] of parcels) {
       const batch = decodeRelayedBatch(bytes!)
-      for (const call of batch?.confirmed ?? []) this.#confirm(session, call)
       if (!batch?.messages.every((message) => this.#take(session, batch.sender, message))) this.#dismiss(session)
     }
   }
@@ -147,65 +132,28 @@ export class RelayInbox {
     return true
   }
 
-  /** Like `PartitionStore.appendAnswer`. If the entity has to remember the call, `done` waits until it may forget it. */
+  /** Like `PartitionStore.appendAnswer`. */
   answer(entry: KeyEntry, value: Uint8Array, headers: AnswerHeaders, proof: Proof, done: Done): void {
     const { store, relay } = this.#options
     const call = headers.call!
     const sender = this.#senders.get(call)
     if (sender === undefined) return store.appendAnswer(entry, value, headers, done)
     this.#senders.delete(call)
-    if (value.length > ANSWER_BYTES_MAX || this.#keptBytes > KEPT_BYTES_MAX) {
+    if (value.length > ANSWER_BYTES_MAX) {
       this.#dismiss(sender)
       return store.appendAnswer(entry, value, headers, done)
     }
-    if (proof === 'append' || (proof === 'none' && !relay.canCheck)) {
-      const session = this.#session
-      return store.appendAnswer(entry, value, headers, (error) => {
-        if (error === undefined && this.#session === session) this.#send(sender, value, headers, true)
-        done(error)
-      })
-    }
-    const open = entry.memory?.begunOf(call) === undefined ? undefined : { entry, done }
-    this.#kept.set(call, { sender, value, headers, open, isSwept: false })
-    this.#keptBytes += value.length + ANSWER_OVERHEAD_BYTES
-    this.#sweep ??= this.#options.kernel.setAlarm(SWEEP_MS, this.#sweepKept)
-    this.#send(sender, value, headers, proof === 'events')
-    if (open === undefined) done(undefined)
-  }
-
-  /** Call for a duplicate in the inbox. Its sender is reading the answers, and may have lost its session. */
-  onRepeat(call: number): void {
-    this.#senders.delete(call)
-    const kept = this.#kept.get(call)
-    if (kept !== undefined) this.#append(kept)
-  }
-
-  #confirm(sender: number, call: number): void {
-    const kept = this.#kept.get(call)
-    if (kept?.sender !== sender) return
-    this.#forget(kept)
-    if (kept.open === undefined) return
-    this.#options.store.noteConfirmed(kept.open.entry, call)
-    kept.open.done(undefined)
-  }
-
-  #append(kept: KeptAnswer): void {
-    const { value, headers, open } = kept
-    this.#forget(kept)
-    this.#options.store.appendAnswer(open?.entry, value, headers, open?.done ?? ignore)
-  }
-
-  #forget({ headers, value }: KeptAnswer): void {
-    this.#kept.delete(headers.call!)
-    this.#keptBytes -= value.length + ANSWER_OVERHEAD_BYTES
-  }
-
-  readonly #sweepKept = (): void => {
-    for (const kept of this.#kept.values()) {
-      if (kept.isSwept) this.#append(kept)
-      kept.isSwept = true
-    }
-    this.#sweep = this.#kept.size === 0 ? undefined : this.#options.kernel.setAlarm(SWEEP_MS, this.#sweepKept)
+    const session = this.#session
+    const needsAppend = proof === 'append' || (proof === 'none' && !relay.canCheck)
+    const isAhead = !needsAppend && this.#aheadBytes <= AHEAD_BYTES_MAX
+    const bytes = isAhead ? value.length + ANSWER_OVERHEAD_BYTES : 0
+    this.#aheadBytes += bytes
+    if (isAhead) this.#send(sender, value, headers, proof === 'events')
+    store.appendAnswer(entry, value, headers, (error) => {
+      this.#aheadBytes -= bytes
+      if (!isAhead && error === undefined && this.#session === session) this.#send(sender, value, headers, true)
+      done(error)
+    })
   }
 
   #send(sender: number, value: Uint8Array, { call, isRefusal }: AnswerHeaders, isProven: boolean): void {
@@ -216,7 +164,7 @@ export class RelayInbox {
     if (this.#outboxBytes >= OUTBOX_BYTES_FULL) this.#flush()
   }
 
-  /** Ends the sender's session, so that it reads the answers in the log. This turn's other answers for it are appended when it repeats them. */
+  /** Ends the sender's session, so that it reads the answers in the log. It finds this turn's other answers there too. */
   #dismiss(sender: number): void {
     this.#parcelFor(sender).answers = null
   }
@@ -247,13 +195,12 @@ export class RelayInbox {
     session?.request(['serve', session.id, session.sequence, parcels, store.epoch, store.answersEnd], bytes)
   }
 
-  /** The senders' sessions have ended with the shard's, so all their answers go to the log. */
+  /** The senders' sessions have ended with the shard's, so they read their answers in the log. */
   #giveUp(): void {
     this.#session = undefined
     this.#senders.clear()
     this.#outbox.clear()
     this.#outboxBytes = 0
-    for (const kept of this.#kept.values()) this.#append(kept)
   }
 
   /** Call before the store is closed. */
@@ -263,8 +210,5 @@ export class RelayInbox {
     this.#session?.end(['resign', this.#session.id])
     this.#giveUp()
     this.#pause?.cancel()
-    this.#sweep?.cancel()
   }
 }
-
-function ignore(): void {}

@@ -9,7 +9,7 @@ import type { Kernel } from '../../system/kernel/kernel.js'
 import type { RelayedAnswers } from './messages.js'
 import { RelaySession } from './relay-session.js'
 
-/** How long a confirmation waits for a message to travel with. */
+/** How long a confirmation waits for a message to travel with. Only a shard of 0.7.0 reads confirmations. */
 const CONFIRM_MS = 20
 /** A batch of this size is sent before its turn ends. */
 const BATCH_BYTES_FULL = 64 * 1024

@@ -154,8 +154,8 @@ export function noteAnswer(
   limits: IdLimits,
   timeMs: number,
 ): boolean {
-  const answered: MessageId | undefined = id ?? call
-  return answered !== undefined && memory.noteAnswer(answered, value, limits, timeMs)
+  const hasForgotten = call !== undefined && memory.noteAnswer(call, value, limits, timeMs)
+  return id === undefined ? hasForgotten : memory.noteAnswer(id, value, limits, timeMs)
 }
 
 function stateLost(name: string, offset: number): WalrusError {

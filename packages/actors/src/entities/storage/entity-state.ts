@@ -6,6 +6,7 @@ import { migrateStored, type VersionHeaders } from '../../journal/versions.js'
 import { CODECS } from '../../log/values/codec.js'
 import { unpack } from '../../log/values/msgpack.js'
 import { encodeInPool, encodeValue } from '../entity-type.js'
+import { OvertakenCalls, type StoredOvertaken } from './overtaken-calls.js'
 import { type IdLimits, RememberedAnswers, type StoredAnswer } from './remembered-answers.js'
 import { ReminderSet } from './reminder-set.js'
 import { isCovered, maybeAdvance, type SourceMark, type SourcePosition, withRecord } from './source-offsets.js'
@@ -27,7 +28,9 @@ export type EventHeaders = VersionHeaders & {
   reminders?: Uint8Array
   /** On a deletion: answers below this offset are forgotten. */
   deleted?: number
-  /** Earlier messages, to any key of the partition, whose senders have confirmed their relayed answers. */
+  /** The numbers of earlier messages to the key that have neither an event nor a durable answer. See `overtaken-calls.ts`. */
+  overtakes?: number[]
+  /** Written only by 0.7.0: earlier messages, to any key of the partition, whose senders have confirmed their relayed answers. */
   confirmed?: number[]
 }
 
@@ -72,6 +75,8 @@ interface StoredDone {
   begun: [MessageId, number, Uint8Array?, Uint8Array[]?, number?][]
   /** Earlier releases read and write only the source and its highest offset. */
   sources: [string, number, SourceMark[]?][]
+  /** Earlier releases ignore it. */
+  overtaken?: StoredOvertaken
 }
 
 /** How long a message with events but no answer is remembered. A sender that is still waiting after a crash resends it within this time. */
@@ -97,6 +102,8 @@ export class EntityState {
   expiresMs: number | undefined
   /** Lets `store` leave out the ids that have expired since the last answer. */
   idLimits: IdLimits | undefined
+  /** Undefined if there are none. */
+  overtaken: OvertakenCalls | undefined
   #answers: RememberedAnswers | undefined
   #begun: Map<MessageId, PendingMessage> | undefined
   /** By source: the records that have produced an event. */
@@ -116,7 +123,8 @@ export class EntityState {
         : events.map((bytes) => encodeValue(migrateStored(options, 'event', unpack(bytes), version)))
     const memory = new EntityState(restore(value))
     if (done === undefined) return memory
-    const { answers, begun, sources } = unpack(done) as StoredDone
+    const { answers, begun, sources, overtaken } = unpack(done) as StoredDone
+    memory.overtaken = overtaken && OvertakenCalls.restore(overtaken, (bytes) => restore(unpack(bytes)))
     memory.#answers = new RememberedAnswers(answers)
     memory.#sources = new Map(sources.map(([source, offset, marks]) => [source, marks ?? withRecord([], { offset })]))
     memory.#begun = new Map(
@@ -132,19 +140,26 @@ export class EntityState {
   /** Returns the value and the `done` header of a state record. Throws if `snapshot` throws or the state cannot be encoded. */
   store({ snapshot = same }: AnyOptions, keyBytes: number, nowMs: number): { value: Uint8Array; done?: Uint8Array } {
     if (this.idLimits !== undefined) this.#answers?.forgetOld(this.idLimits, nowMs)
-    if (!this.#answers?.size && !this.#begun?.size && !this.#sources?.size)
+    this.overtaken?.dropBefore(nowMs - BEGUN_MS)
+    if (this.overtaken?.size === 0) this.overtaken = undefined
+    if (!this.#answers?.size && !this.#begun?.size && !this.#sources?.size && this.overtaken === undefined)
       return { value: encodeInPool(snapshot(this.state), keyBytes) }
     const stored: StoredDone = { answers: this.#answers?.store() ?? [], begun: [], sources: [] }
     for (const [source, marks] of this.#sources ?? [])
       stored.sources.push([source, maxOf(marks.map(([offset]) => offset)), marks])
     let bytesLeft = PAST_BYTES_MAX
+    const encodePast = (state: unknown): Uint8Array | undefined => {
+      const bytes = bytesLeft < 0 ? undefined : encodeValue(snapshot(state))
+      bytesLeft -= bytes?.length ?? 0
+      return bytes
+    }
     for (const [id, { timeMs, past }] of this.#begun ?? []) {
       const isOld = nowMs - timeMs > BEGUN_MS
       if (isOld && typeof id === 'number') continue
-      const before = past === undefined || isOld || bytesLeft < 0 ? undefined : encodeValue(snapshot(past.before))
-      bytesLeft -= before?.length ?? 0
+      const before = past === undefined || isOld ? undefined : encodePast(past.before)
       stored.begun.push(before === undefined ? [id, timeMs] : [id, timeMs, before, past!.events, past!.of])
     }
+    if (this.overtaken !== undefined) stored.overtaken = this.overtaken.store(encodePast)
     // Skip `encodeValue`: `stored` contains no `Map`, and searching for one would take most of the time.
     const done = CODECS.msgpack.encode(stored)
     return { value: encodeInPool(snapshot(this.state), keyBytes + done.length), done }
@@ -159,6 +174,7 @@ export class EntityState {
     this.isDeleted = true
     this.reminders = undefined
     this.#answers = undefined
+    this.overtaken?.dropStates()
     for (const [id, begun] of this.#begun ?? []) {
       const mayBeResent = typeof id === 'number' || (inboxMs !== undefined && inboxMs - begun.timeMs < RESENT_ID_MS)
       if (mayBeResent) begun.past = undefined
@@ -195,12 +211,17 @@ export class EntityState {
 
   /** Records durable events and the `state` after them. A control record has no events. `timeMs` is omitted for new events. */
   noteEvents(headers: EventHeaders, events: readonly Uint8Array[], state: unknown, timeMs?: number): void {
-    const { id, of, source } = headers
+    const { id, of, source, overtakes } = headers
     const before = this.state
     this.state = state
     if (headers.deleted === undefined) this.isDeleted = false
     this.expiresMs = undefined
+    if (overtakes?.length) {
+      this.overtaken ??= new OvertakenCalls()
+      this.overtaken.add(overtakes, before, timeMs ?? Date.now())
+    }
     if (headers.reminders !== undefined) {
+      this.overtaken?.noteReminders(headers.reminders)
       this.reminders ??= new ReminderSet()
       this.reminders.apply(headers.reminders)
     }
@@ -228,10 +249,16 @@ export class EntityState {
    */
   noteAnswer(id: MessageId, answer: Uint8Array | undefined, limits: IdLimits, timeMs: number): boolean {
     const wasBegun = this.#begun?.delete(id) ?? false
-    if (typeof id === 'number') return wasBegun
+    if (typeof id === 'number') return this.#forgetOvertaken(id) || wasBegun
     this.expiresMs = undefined
     this.#answers ??= new RememberedAnswers()
     this.#answers.add(id, answer!, limits, timeMs)
+    return true
+  }
+
+  #forgetOvertaken(call: number): boolean {
+    if (!this.overtaken?.delete(call)) return false
+    if (this.overtaken.size === 0) this.overtaken = undefined
     return true
   }
 

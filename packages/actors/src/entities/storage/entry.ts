@@ -28,10 +28,24 @@ export class KeyEntry {
   busyReminders: { has(name: string): boolean } | undefined
   /** The entity that is using this entry. It is set after `entryOf`, and cleared by `release`. */
   holder: object | undefined
+  /** The messages that the key's next event overtakes, by number. Undefined if there are none. */
+  eventless: Set<number> | undefined
 
   constructor(key: string) {
     this.key = key
     this.keyBytes = Buffer.from(key)
+  }
+
+  /** Call when a message begins or is refused. A subscription's records need no number, because their offsets order them. */
+  addEventless({ call, source }: { call: number | undefined; source: string | undefined }): void {
+    if (call === undefined || source !== undefined) return
+    this.eventless ??= new Set()
+    this.eventless.add(call)
+  }
+
+  /** Call when a message appends an event, and when its answer is durable. */
+  deleteEventless(call: number | undefined): void {
+    if (call !== undefined && this.eventless?.delete(call) && this.eventless.size === 0) this.eventless = undefined
   }
 }
 

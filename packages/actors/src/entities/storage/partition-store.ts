@@ -58,11 +58,8 @@ class NewEvents implements NewRecords {
 }
 
 const NO_HEADERS: EventHeaders = {}
-/**
- * Confirmed messages are listed in the headers of later events, this many at once. Otherwise a replay would find no answer for them, and their
- * entities would remember them all for a day.
- */
-const CONFIRMED_AT_ONCE = 16
+/** Each event of a command repeats its headers. Beyond this many numbers in all, a control record lists the overtaken messages. */
+const OVERTAKES_INLINE_MAX = 256
 
 /**
  * Owned by the partition's shard. It does not depend on actors.
@@ -90,8 +87,8 @@ export class PartitionStore {
   #checkpoint!: StatesCheckpoint
   #eventsEnd = 0
   #answersEnd = 0
-  /** The confirmed messages that no event lists yet. */
-  readonly #confirmed: number[] = []
+  /** The messages that this shard's events have overtaken, until their answers are durable. */
+  readonly #overtaken = new Set<number>()
   readonly #version: VersionHeaders | undefined
   #claiming: Promise<void> | undefined
   #moving: Promise<void> | undefined
@@ -253,23 +250,38 @@ export class PartitionStore {
     if (headers?.reminders !== undefined) this.#claimControl()
     entry.appends++
     const version = this.#version
-    const stored = headers && version ? { ...headers, ...version } : (headers ?? version)
-    this.#events.append(
-      new NewEvents(entry, values, stored && this.#withConfirmed(stored), decision),
-      this.#onEventsAppended,
-    )
+    const given = entry.eventless === undefined ? headers : this.#overtake(entry, headers, values.length)
+    const stored = given && version ? { ...given, ...version } : (given ?? version)
+    this.#events.append(new NewEvents(entry, values, stored, decision), this.#onEventsAppended)
   }
 
-  #withConfirmed(headers: EventHeaders): EventHeaders {
-    // A string id may leave no room.
-    if (this.#confirmed.length < CONFIRMED_AT_ONCE || typeof headers.id !== 'number') return headers
-    return { ...headers, confirmed: this.#confirmed.splice(-CONFIRMED_AT_ONCE) }
+  /** Lists the key's messages without an event in the headers of a command's `count` records, or in a control record before them. */
+  #overtake(entry: KeyEntry, headers: EventHeaders | undefined, count: number): EventHeaders | undefined {
+    const overtakes = [...entry.eventless!]
+    entry.eventless = undefined
+    for (const call of overtakes) this.#overtaken.add(call)
+    // Only the start of a resent handler sees the earlier state, and these handlers must not overlap. So their answers go first.
+    if (this.#type.options.reentrant === false) this.#events.holdUntil(this.#answersStored())
+    if (count * overtakes.length <= OVERTAKES_INLINE_MAX) return { ...headers, overtakes }
+    this.appendControl(entry, { overtakes }, ignore)
+    return headers
+  }
+
+  async #answersStored(): Promise<void> {
+    await this.#answers.settled()
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  /** Leaves out the overtaken messages whose answers became durable first. Nothing would make the entity forget those. */
+  #stillOvertaken(headers: EventHeaders): EventHeaders {
+    if (headers.overtakes === undefined) return headers
+    return { ...headers, overtakes: headers.overtakes.filter((call) => this.#overtaken.has(call)) }
   }
 
   readonly #onEventsAppended = (outcome: number | Error, { headers, values, entry, decision }: NewEvents): void => {
     entry.appends--
     if (typeof outcome === 'number') {
-      entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state)
+      entry.memory!.noteEvents(this.#stillOvertaken(headers ?? NO_HEADERS), values, decision.state)
       entry.isChanged = true
       this.#eventsEnd = this.#events.offsetOf(outcome) + 1
       this.#maybeMoveCheckpoint()
@@ -279,7 +291,8 @@ export class PartitionStore {
 
   /** Like `appendEvents`, for a control record. Only a deletion may be appended for an entry that could not be loaded. */
   appendControl(entry: KeyEntry, given: EventHeaders, done: (error: Error | undefined) => void): void {
-    const headers = { [CONTROL_HEADER]: true, ...this.#withConfirmed(given), ...this.#version }
+    const listing = entry.eventless === undefined ? given : this.#overtake(entry, given, 1)
+    const headers = { [CONTROL_HEADER]: true, ...listing, ...this.#version }
     const { keyBytes: key } = entry
     this.#claimControl()
     entry.appends++
@@ -293,7 +306,7 @@ export class PartitionStore {
       } else {
         if (headers.deleted !== undefined)
           entry.memory.forget(initialState(this.#type), this.#type.log.spansProcesses ? timestamp : undefined)
-        entry.memory.noteEvents(headers, [], entry.memory.state, timestamp)
+        entry.memory.noteEvents(this.#stillOvertaken(headers), [], entry.memory.state, timestamp)
         entry.isChanged = true
       }
       this.#eventsEnd = offset + 1
@@ -319,6 +332,8 @@ export class PartitionStore {
     this.#answers.append({ key: entry?.keyBytes, headers, values: [value] }, (outcome) => {
       if (typeof outcome === 'number') {
         const { settings } = this.#type
+        entry?.deleteEventless(headers.call)
+        if (this.#overtaken.size > 0) this.#overtaken.delete(headers.call!)
         if (entry?.memory !== undefined && noteAnswer(entry.memory, headers, value, settings, Date.now()))
           entry.isChanged = true
         this.#answersEnd = this.#answers.offsetOf(outcome) + 1
@@ -327,13 +342,6 @@ export class PartitionStore {
       }
       done(errorOf(outcome))
     })
-  }
-
-  /** Like an appended answer, lets the entity forget the message: its sender has the answer, and will not send it again. */
-  noteConfirmed(entry: KeyEntry, call: number): void {
-    if (!entry.memory?.noteAnswer(call, undefined, this.#type.settings, 0)) return
-    entry.isChanged = true
-    this.#confirmed.push(call)
   }
 
   /** Notes that the shard has read this inbox record. If a checkpoint is now due, it starts when the next answer is appended. */

@@ -24,7 +24,7 @@ export class TurnWriter {
   #last = Promise.resolve()
   #failure: Error | undefined
   #gate = Promise.resolve()
-  /** The number of batches that are held back by `holdUntil`, plus one while its `gate` is still pending. */
+  /** The number of batches that are held back by `holdUntil`, plus one for each `gate` that is still pending. */
   #gated = 0
 
   /** `offsetEnd`: the end of the partition after `writer` acquired it. `onFailure` is called once, before any append's callback gets the error. */
@@ -47,11 +47,12 @@ export class TurnWriter {
     if (this.#records.length >= BATCH_MAX) this.#send()
   }
 
-  /** Later appends reach the log only after `gate` resolves, and fail if it rejects. Call at most once. */
+  /** Later appends reach the log only after `gate` resolves, and fail if it rejects. */
   holdUntil(gate: Promise<void>): void {
-    this.#gate = gate
+    this.#gate = this.#gate.then(() => gate)
     this.#gated++
-    gate.then(() => this.#gated--, ignore)
+    gate.catch(ignore)
+    this.#gate.then(() => this.#gated--, ignore)
   }
 
   appendAndWait(records: NewRecords): Promise<void> {

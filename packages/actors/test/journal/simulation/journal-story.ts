@@ -1,9 +1,18 @@
 import assert from 'node:assert/strict'
 import type { TortureCounts, Trace } from '../../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
-import { type List, type Process, settle, type World } from './worlds.js'
+import { type List, type Process, SLOW_COMMIT_MS, settle, type World } from './worlds.js'
 
-const METHODS: (keyof List)[] = ['add', 'add', 'add', 'addTwo', 'addLater', 'addAndWait', 'addIfEven', 'look', 'look']
+const METHODS = 'add add add addTwo addLater addAndWait addIfEven addIfEven addLaterIfEven look look'.split(
+  ' ',
+) as (keyof List)[]
+const LASTING_FAULTS = ['full disk', 'missing segment', 'slow commits', 'blocked thread', 'restart'] as const
+/** Long enough for every backoff to reach its maximum. */
+const LASTING_MS = 15_000
+/** The manual's bound: once a fault is remedied, waiting messages are handled within this time, plus their commits. */
+const RESUME_MS = 10_000
+const COMMITS_PER_MESSAGE = 2
+const ROUND_MS = 200
 
 interface Message {
   readonly key: string
@@ -27,8 +36,9 @@ interface Message {
  * - no tag appears twice, and the events of one command are adjacent;
  * - no reply is staler than the state that was known when its message was sent;
  * - a message with an id is handled once, and all its replies are equal;
- * - a sender's messages to a key stay in order;
- * - once the faults stop, every message from a live process is answered, and the group's lag falls to 0.
+ * - a sender's asks and tells to a key take effect in order, including those that only read or decide to store nothing;
+ * - a handler that has finished does not run again once the log has caught up, even if its sender has not read the reply;
+ * - after a last fault that lasts, and its remedy, every message from a live process is answered within `RESUME_MS`, and the lag falls to 0.
  */
 export class JournalStory {
   readonly #world: World
@@ -41,6 +51,9 @@ export class JournalStory {
   readonly #known = new Map<string, number>()
   readonly #open = new Map<Process, number>()
   readonly #violations: unknown[] = []
+  /** The tags whose handlers must not run again, with the number of all runs until then. */
+  readonly #finished = new Map<string, number>()
+  #lasting: (typeof LASTING_FAULTS)[number] | undefined
   #nowMs = 0
 
   constructor(world: World, random: Random, counts: TortureCounts, trace?: Trace) {
@@ -52,6 +65,17 @@ export class JournalStory {
   }
 
   async run(): Promise<void> {
+    try {
+      await this.#act()
+      if (this.#processes.length > 1) await this.#killBehindBlockedSender()
+      await this.#lastingFault()
+      await this.#end()
+    } finally {
+      this.#world.close()
+    }
+  }
+
+  async #act(): Promise<void> {
     const random = this.#random
     const faultRate = random() * 0.012
     for (let action = 200 + below(random, 1_200); action > 0; action--) {
@@ -67,7 +91,61 @@ export class JournalStory {
       await settle()
       this.#counts.actions++
     }
-    await this.#end()
+  }
+
+  /** A sender is blocked after it has sent its messages. They are handled and the log catches up, in no time, and then the others die. */
+  async #killBehindBlockedSender(): Promise<void> {
+    const world = this.#world
+    const index = below(this.#random, this.#processes.length)
+    const sender = this.#processes[index]
+    for (const { link } of this.#processes) link.isPaused = false
+    for (let round = 0; round < 3; round++) {
+      await this.#passTime(ROUND_MS)
+      this.#sendSome(sender)
+      await this.#catchUp()
+    }
+    const [failures, from] = [world.failures(), world.runs.length]
+    for (let round = 0; round < 5; round++) this.#sendSome(sender)
+    sender.link.isPaused = true
+    await this.#catchUp()
+    // A failed append loses its answers.
+    if (world.failures() === failures)
+      for (const tag of world.runs.slice(from)) this.#finished.set(tag, world.runs.length)
+    for (const other of this.#processes.keys()) if (other !== index) this.#restart(other)
+    this.#trace?.(`process ${index}: blocked, and the others died`)
+    await this.#catchUp()
+    await this.#passTime(1_000)
+    await this.#catchUp()
+  }
+
+  async #lastingFault(): Promise<void> {
+    const [world, random] = [this.#world, this.#random]
+    const fault = LASTING_FAULTS[below(random, LASTING_FAULTS.length)]
+    const index = below(random, this.#processes.length)
+    if (fault !== 'blocked thread' && fault !== 'restart' && !world.inflict(fault)) return
+    this.#lasting = fault
+    this.#trace?.(`lasting: ${fault}`)
+    this.#count(`lasting: ${fault}`)
+    for (const { link } of this.#processes) link.isPaused = false
+    for (let round = 0; round < 10; round++) this.#sendSome(this.#processes[round % this.#processes.length])
+    if (fault === 'slow commits') return
+    for (let steps = below(random, 100); steps > 0; steps--) if (world.step()) await this.#passTime(0)
+    if (fault === 'blocked thread') this.#processes[index].link.isPaused = true
+    // Only an opening reads the older segments.
+    else if (fault !== 'full disk') this.#restart(index)
+    if (fault === 'restart') return
+    for (const untilMs = this.#nowMs + LASTING_MS; this.#nowMs < untilMs; await this.#passTime(1_000)) {
+      const sender = this.#processes[below(random, this.#processes.length)]
+      if (!sender.link.isPaused && random() < 0.3) this.#sendSome(sender)
+      await this.#catchUp()
+    }
+  }
+
+  #restart(index: number): void {
+    const { link } = this.#processes[index]
+    link.isDead = true
+    this.#world.evict(link)
+    this.#processes[index] = this.#start()
   }
 
   #start(): Process {
@@ -79,11 +157,8 @@ export class JournalStory {
     const process = this.#processes[index]
     const choice = this.#random()
     let name = 'process died'
-    if (choice < 0.3) {
-      process.link.isDead = true
-      this.#world.evict(process.link)
-      this.#processes[index] = this.#start()
-    } else if (choice < 0.55 && this.#processes.length > 1) {
+    if (choice < 0.3) this.#restart(index)
+    else if (choice < 0.55 && this.#processes.length > 1) {
       // The process continues, now or after a pause, as if it still owned its partitions.
       name = 'presumed dead'
       process.link.isPaused = this.#random() < 0.7
@@ -102,6 +177,7 @@ export class JournalStory {
 
   async #passTime(ms: number): Promise<void> {
     this.#nowMs += ms
+    this.#world.passTo(this.#nowMs)
     for (const { system, link } of this.#processes) if (!link.isPaused) await system.runAt(this.#nowMs)
   }
 
@@ -124,7 +200,14 @@ export class JournalStory {
         sendings: 0,
       }
       this.#messages.push(message)
-      this.#send(process, message)
+      if (id !== undefined || random() < 0.8) this.#send(process, message)
+      else {
+        process.tell(message.key, method, tag)
+        // The story learns from this reply that the tell is over.
+        const look: Message = { ...message, method: 'look', tag: `${tag}?` }
+        this.#messages.push(look)
+        this.#send(process, look)
+      }
     }
   }
 
@@ -148,8 +231,13 @@ export class JournalStory {
       // The message may have been handled, but never twice.
       message.isOvertaken = error.code === 'UNKNOWN_OUTCOME' && this.#world.hasOvertakenSender()
       if (message.isOvertaken) return
+      if (this.#lasting === 'full disk' && [error, error.cause as Error].some((one) => /DISK_FULL/.test(String(one))))
+        return
       assert(['ACTOR_FAILED', 'ALREADY_DONE'].includes(error.code!), error)
-      assert(error.code !== 'ALREADY_DONE' || method === 'addLater' || this.#hasFailing(key), `${tag} lost its reply`)
+      assert(
+        error.code !== 'ALREADY_DONE' || method.startsWith('addLater') || this.#hasFailing(key),
+        `${tag} lost its reply`,
+      )
       assert(
         id === undefined || error.code === 'ACTOR_FAILED' || message.answer === undefined,
         `${tag} was rejected after it had a reply`,
@@ -174,17 +262,25 @@ export class JournalStory {
   async #drain(): Promise<void> {
     await this.#runWhile(
       () => this.#processes.some((process) => this.#open.get(process)),
-      'messages are never answered',
+      'messages are not answered in time',
     )
   }
 
   async #runWhile(holds: () => boolean, failure: string): Promise<void> {
-    for (let rounds = 0; holds(); rounds++) {
-      assert(rounds < 300, failure)
-      do await this.#passTime(0)
-      while (this.#stepSome())
-      await this.#passTime(200)
+    const commitMs = this.#lasting === 'slow commits' ? SLOW_COMMIT_MS : 0
+    const open = this.#processes.reduce((sum, process) => sum + (this.#open.get(process) ?? 0), 0)
+    const untilMs = this.#nowMs + RESUME_MS + open * COMMITS_PER_MESSAGE * commitMs
+    while (holds()) {
+      assert(this.#nowMs <= untilMs, failure)
+      await this.#catchUp()
+      await this.#passTime(commitMs || ROUND_MS)
     }
+  }
+
+  /** Runs until nothing more can happen without advancing the clock. */
+  async #catchUp(): Promise<void> {
+    do await this.#passTime(0)
+    while (this.#stepSome())
   }
 
   #stepSome(): boolean {
@@ -226,6 +322,9 @@ export class JournalStory {
       await this.#drain()
     }
     if (this.#violations.length > 0) throw this.#violations[0]
+    for (const { tag, id } of this.#messages)
+      if (id === undefined && this.#finished.has(tag))
+        assert(!world.runs.includes(tag, this.#finished.get(tag)), `the finished handler of ${tag} ran again`)
     await this.#runWhile(() => world.lag() !== 0, 'the lag never reaches 0')
     for (const { key, answer } of this.#messages.slice(-world.keys.length))
       this.#check(key, answer as string[] | undefined)
@@ -235,10 +334,9 @@ export class JournalStory {
     assert(tags !== undefined, `'${key}' does not answer`)
     assert.deepEqual(this.#world.events(key) ?? tags, tags, `the events of '${key}' do not match its state`)
     assert.equal(new Set(tags).size, tags.length, `a tag appears twice: ${tags}`)
-    const lastOf = new Map<Process, number>()
-    for (const { method, tag, answer, by, isAnsweredAtOnce } of this.#messages.filter(
-      (message) => message.key === key,
-    )) {
+    const messages = this.#messages.filter((message) => message.key === key)
+    this.#checkOrder(messages, tags)
+    for (const { method, tag, answer } of messages) {
       const position = tags.indexOf(tag)
       if (method === 'look') {
         if (answer !== undefined) assert.deepEqual(answer, tags.slice(0, (answer as string[]).length), `look ${tag}`)
@@ -251,9 +349,19 @@ export class JournalStory {
           position < 0 ? -1 : position + 1,
           `only one of the two events of ${tag} is stored`,
         )
-      if (!isAnsweredAtOnce || (method !== 'add' && method !== 'addTwo')) continue
-      assert(position > (lastOf.get(by) ?? -1), `${tag} has overtaken an earlier message: ${tags}`)
-      lastOf.set(by, position)
+    }
+  }
+
+  /** Each message that has added or seen tags has a place in the list, and a sender's places never go back. */
+  #checkOrder(messages: readonly Message[], tags: string[]): void {
+    const lengthOf = new Map<Process, number>()
+    for (const { method, tag, id, answer, by, isAnsweredAtOnce } of messages) {
+      if (id !== undefined && !isAnsweredAtOnce) continue
+      if (method.startsWith('addLater') && this.#world.isReentrant) continue
+      const place = method === 'look' ? ((answer as string[] | undefined)?.length ?? -1) : tags.indexOf(tag)
+      if (place < 0) continue
+      assert(place >= (lengthOf.get(by) ?? 0), `${method} ${tag} has overtaken an earlier message: ${tags}`)
+      lengthOf.set(by, method === 'look' ? place : place + 1)
     }
   }
 }

@@ -30,7 +30,7 @@ test.each(Object.keys(WORLDS))(
 test('a sender whose last replies were trimmed gets them by asking again', async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
-  const random = randomOf(7077)
+  const random = randomOf(5)
   const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
   await new JournalStory(rollout(random, true), random, counts).run()
   expect(counts.faults.get('refused: UNKNOWN_OUTCOME')).toBeGreaterThan(0)

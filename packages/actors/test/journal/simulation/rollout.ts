@@ -58,7 +58,7 @@ export function rollout(random: Random, spansProcesses: boolean): World {
       (tag: string): unknown => {
         if (isBusy) broken.push(new Error(`${name} ${tag} began while another command was awaiting`))
         const result = handler(tag)
-        if (name !== 'addLater' && name !== 'addAndWait') return result
+        if (!name.startsWith('addLater') && name !== 'addAndWait') return result
         isBusy = true
         return result.finally(() => {
           isBusy = false
@@ -69,6 +69,7 @@ export function rollout(random: Random, spansProcesses: boolean): World {
   }
 
   const world = entities(random, spansProcesses, {
+    reentrant,
     settings: { idsMax: 1, idsMs: 86_400_000 },
     optionsOf: (plain) => versioned(plain, isHealed ? NEWEST : 1 + below(random, Math.min(NEWEST, ++started))),
     heal() {

@@ -2,6 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import type {
   EntityGroupMember,
   EntityLog,
+  EntityRelay,
   InboxCursor,
   LogPartition,
   NewRecords,
@@ -13,6 +14,7 @@ import type {
 import { CODECS, encodeHeaders } from '#actors/log/values/codec.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
+import { SimulatedRelay } from './simulated-relay.js'
 
 // The topics of an entity type, in memory. The story decides when each call reaches the log and when its reply returns. A call may arrive
 // after its process has died. The calls of one writer stay in order; all other calls may be reordered.
@@ -28,6 +30,12 @@ interface Channel {
   readonly link: Link
   readonly requests: (() => void)[]
   readonly replies: (() => void)[]
+}
+
+/** The appends' replies that wait for a slow commit. */
+interface Commit {
+  readonly doneMs: number
+  readonly finish: () => void
 }
 
 interface SimulatedRecord extends StoredRecord {
@@ -49,9 +57,18 @@ export class StoredPartition {
   readonly reads = new Set<{ link: Link }>()
   /** Whether a trim removed records before a tailing reader had read them. */
   hasOvertakenFollower = false
+  /** The offsets of a segment that is missing for now. A read that reaches them fails. */
+  missing: { from: number; to: number } | undefined
+  /** Only that of the answers is used. */
+  readonly relay = new SimulatedRelay()
 }
 
 const shiftOf = ({ sequence, offset }: SimulatedRecord): number => sequence - offset
+
+function requirePresent({ missing }: StoredPartition, from: number, to: number): void {
+  if (missing !== undefined && from < missing.to && to > missing.from)
+    throw new WalrusError('SEGMENT_CORRUPT', `the segment at offset ${missing.from} is missing`)
+}
 
 interface Seat {
   readonly link: Link
@@ -69,10 +86,20 @@ export class SimulatedEntityLog {
   outageRate = 0
   /** The probability that another writer takes an offset just before the partition's owner appends. */
   foreignRate = 0
+  /** Whether the views that are made from now on have a relay. */
+  hasRelay = false
+  /** While set, every append fails, and so does opening a writer. */
+  isFull = false
+  /** How long the reply to an append takes. See `passTo`. */
+  commitMs = 0
+  /** The number of errors that have reached a process. */
+  failures = 0
   readonly partitions: Record<(typeof TOPICS)[number], StoredPartition>[]
   readonly #random: Random
   readonly #spansProcesses: boolean
   readonly #busy = new Set<Channel>()
+  readonly #commits: Commit[] = []
+  #nowMs = 0
   #seats: Seat[] = []
   readonly #assignments: ({ seat: Seat; generation: number; isRevoked: boolean } | undefined)[] = []
   #generation = 0
@@ -99,6 +126,12 @@ export class SimulatedEntityLog {
     })
     steps[below(this.#random, steps.length)]?.shift()?.()
     return steps.length > 0
+  }
+
+  /** Moves the log's clock, which only slow commits follow. */
+  passTo(nowMs: number): void {
+    this.#nowMs = nowMs
+    while (this.#commits[0]?.doneMs <= nowMs) this.#commits.shift()!.finish()
   }
 
   /** Removes some of the superseded states. */
@@ -139,8 +172,39 @@ export class SimulatedEntityLog {
       id: 'lists',
       spansProcesses: this.#spansProcesses,
       partitions,
+      relay: this.hasRelay ? this.#relayOf(link) : undefined,
       join: (onChange) => this.#join({ link, onChange }),
     }
+  }
+
+  #relayOf(link: Link): EntityRelay {
+    const channel: Channel = { link, requests: [], replies: [] }
+    return {
+      canCheck: true,
+      ask: (partition, request) =>
+        new Promise((resolve) => {
+          const { relay } = this.partitions[partition].answers
+          void this.#call(channel, () =>
+            relay.call(request, (reply) => {
+              const { fences } = relay
+              this.#busy.add(channel)
+              // The relay may have died, and then the replies on their way are lost.
+              channel.replies.push(() => resolve(relay.fences > fences && this.#random() < 0.7 ? null : reply))
+            }),
+          )
+        }),
+    }
+  }
+
+  /** Passes the outcome of an append on once its commit is over. */
+  #afterCommit<Result>(channel: Channel, appended: Promise<Result>): Promise<Result> {
+    if (this.commitMs === 0) return appended
+    const committed = new Promise<void>((finish) => this.#commits.push({ doneMs: this.#nowMs + this.commitMs, finish }))
+    return appended.finally(() => committed.then(() => this.#call(channel, () => {})))
+  }
+
+  #requireRoom(): void {
+    if (this.isFull) throw new WalrusError('DISK_FULL', 'no room')
   }
 
   #call<Result>(to: Link | Channel, action: () => Result): Promise<Result> {
@@ -153,7 +217,10 @@ export class SimulatedEntityLog {
           const result = action()
           channel.replies.push(() => resolve(result))
         } catch (error) {
-          channel.replies.push(() => reject(error))
+          channel.replies.push(() => {
+            this.failures++
+            reject(error)
+          })
         }
       })
     })
@@ -165,7 +232,9 @@ export class SimulatedEntityLog {
       ends: () => this.#call(link, () => ({ first: stored.first, next: stored.next })),
       take: () =>
         this.#call(link, () => {
+          this.#requireRoom()
           stored.owner = {}
+          stored.relay.fence()
           // As in a cluster, opening a named producer consumes an offset.
           if (this.#spansProcesses) stored.next++
           return {
@@ -187,6 +256,7 @@ export class SimulatedEntityLog {
         const find = (offset: number) => {
           if (this.#spansProcesses && this.#random() < this.outageRate)
             throw new WalrusError('NO_QUORUM', 'no answer in time')
+          requirePresent(stored, offset, offset + 1)
           const record = stored.records.find((one) => one.offset === offset)
           return record && { record, sequence: record.sequence }
         }
@@ -210,7 +280,7 @@ export class SimulatedEntityLog {
       for (const { key = null, headers, values } of all) {
         if (owner !== undefined && stored.owner !== owner)
           throw new WalrusError('PRODUCER_FENCED', 'another one writes')
-        if (owner !== undefined && this.#random() < this.failureRate)
+        if (owner !== undefined && (this.isFull || this.#random() < this.failureRate))
           failure ??= new WalrusError('DISK_FULL', 'no room')
         if (failure !== undefined) throw failure
         if (owner !== undefined && this.#random() < this.foreignRate) stored.next++
@@ -234,6 +304,7 @@ export class SimulatedEntityLog {
       return this.#random() < this.unknownRate ? undefined : stored.next
     }
     const storeInInbox = (all: readonly NewRecords[]): number | undefined => {
+      this.#requireRoom()
       if (this.#random() >= this.outageRate) return store(all)
       const choice = below(this.#random, 4)
       if (choice === 1) store(all)
@@ -242,7 +313,11 @@ export class SimulatedEntityLog {
       throw new WalrusError(choice === 0 ? 'NO_QUORUM' : 'UNKNOWN_OUTCOME', 'no answer in time')
     }
     return {
-      append: (all) => this.#call(channel, () => (owner === undefined ? storeInInbox : store)(all)),
+      append: (all) =>
+        this.#afterCommit(
+          channel,
+          this.#call(channel, () => (owner === undefined ? storeInInbox : store)(all)),
+        ),
       close: () => this.#call(channel, () => {}),
     }
   }
@@ -259,6 +334,7 @@ export class SimulatedEntityLog {
           const some = stored.records
             .filter(({ offset }) => offset >= next && offset < end)
             .slice(0, 1 + below(this.#random, 30))
+          if (some.length > 0) requirePresent(stored, next, some.at(-1)!.offset + 1)
           // The offsets within a batch are contiguous.
           return some.filter((record) => record.producerId === 0 || shiftOf(record) === shiftOf(some[0]))
         })
@@ -314,6 +390,7 @@ export class SimulatedEntityLog {
   }
 
   #commit(cursors: readonly InboxCursor[]): void {
+    this.#requireRoom()
     if (this.#random() < 10 * this.failureRate) throw new WalrusError('DISK_FULL', 'no room')
     for (const cursor of cursors)
       if (cursor.generation >= (this.#cursors[cursor.partition]?.generation ?? 0))
