@@ -171,7 +171,7 @@ describe('a scheduler whose log has lost its tail', () => {
   test('knows the sequence numbers from before a trim only if it was restored from a checkpoint', () => {
     const [restored, replayed] = [new ScheduleState(), new ScheduleState()]
     for (const part of new ScheduleState().checkpoint()) restored.restore(part)
-    for (const state of [restored, replayed]) state.dropBelow(10)
+    for (const state of [restored, replayed]) state.dropLost(10, new Set())
     expect(restored.progressSinceMs).toBe(Number.NEGATIVE_INFINITY)
     expect(replayed.progressSinceMs).toBe(Number.POSITIVE_INFINITY)
   })

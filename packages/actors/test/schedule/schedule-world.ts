@@ -19,6 +19,7 @@ import type {
   SchedulerPort,
   TargetWriter,
 } from '#actors/log/common/schedule.js'
+import { type LostRange, lostRangeError } from '#actors/log/common/visit-values.js'
 import type { ReadOnlyScheduleLog } from '#actors/log/schedule/pending-records.js'
 import { Scheduler } from '#actors/log/schedule/scheduler.js'
 import { seededRandom } from '#actors/testkit/random.js'
@@ -41,7 +42,7 @@ export interface TargetPartition {
   isRefusing?: boolean
 }
 
-interface StoredBatch {
+export interface StoredBatch {
   first: number
   next: number
   bytes: Uint8Array
@@ -61,6 +62,8 @@ export interface LogCopy {
 }
 
 export const SLACK_BYTES = 4096
+/** How many trimmed batches a host still has in its segments. */
+const TRIMMED_BATCHES = 200
 
 export const textOf = (value: Uint8Array | null): string => Buffer.from(value!).toString().trim()
 
@@ -86,6 +89,12 @@ export class ScheduleWorld {
   batchesToLose = 0
   /** The latest time that the clock has ever shown. */
   dateMaxMs = 0
+  /** Whether the scheduler's reads treat damage as a gap, as with `recovery: 'skip'`. */
+  skipsDamage = false
+  /** How long each append takes, beyond the latency of its call. */
+  commitMs = 0
+  /** The room for the schedule's log. Targets accept records as long as any of it is free. */
+  diskBytes = Number.POSITIVE_INFINITY
   readBytes = 0
   targetReads = 0
   #history: History = [{ id: 0, offset: 0 }]
@@ -95,7 +104,12 @@ export class ScheduleWorld {
   #next = 0
   readonly #writersMax: number | undefined
 
-  constructor(seed: number, writersMax?: number) {
+  /** Undefined unless the log is on one host. */
+  readonly #gaps: LostRange[] | undefined
+  #trimmed: StoredBatch[] = []
+
+  constructor(seed: number, writersMax?: number, isHost = false) {
+    this.#gaps = isHost ? [] : undefined
     this.#writersMax = writersMax
     this.random = seededRandom(seed)
     this.takeOver()
@@ -142,6 +156,17 @@ export class ScheduleWorld {
   restart(): void {
     this.#history = withEpoch(this.#history, { id: this.#history.at(-1)!.id + 1, offset: this.#next })
     this.takeOver()
+  }
+
+  #isDamaged({ first, next }: StoredBatch): boolean {
+    return [...this.damaged].some((at) => at >= first && at < next)
+  }
+
+  /** Does what `walrus verify --repair skip` does, and starts a new scheduler. */
+  repair(): void {
+    const damaged = [...this.#trimmed, ...this.batches].filter((batch) => this.#isDamaged(batch))
+    for (const { first, next } of damaged) this.#gaps!.push([first, next])
+    this.restart()
   }
 
   /** What a read-only log sees now. Its reads have no faults. */
@@ -200,8 +225,9 @@ export class ScheduleWorld {
     if (this.#isFaulty()) throw new Error('a simulated fault')
   }
 
-  async #call<Result>(effect: () => Result): Promise<Result> {
+  async #call<Result>(effect: () => Result, ms = 0): Promise<Result> {
     await this.#travel()
+    if (ms > 0) await this.sleep(ms)
     const result = effect()
     await this.#travel()
     return result
@@ -213,6 +239,7 @@ export class ScheduleWorld {
       sooner: () => SLACK_BYTES,
       writersMax: this.#writersMax,
       pools: this.pools,
+      freeBytes: this.#gaps && (() => this.#call(() => this.diskBytes - this.logBytes)),
       onFailed: (_what, { message }) => void this.failures.push(message),
       configOf: ({ topic }) =>
         this.#call(() => {
@@ -238,21 +265,28 @@ export class ScheduleWorld {
       history,
       first: this.#first,
       next: this.#next,
+      ...(this.#gaps && { gaps: [...this.#gaps] }),
       append: (batches) =>
         this.#call(() => {
           requireLease()
+          if (batches.flat().reduce((bytes, { length }) => bytes + length, this.logBytes) > this.diskBytes)
+            throw new WalrusError('DISK_FULL', 'a simulated full disk')
           // Any batch may be lost while the others are stored.
           const kept = batches.filter(() => this.batchesToLose-- <= 0 && !this.#isFaulty())
           for (const values of kept) this.#store(values)
           if (kept.length < batches.length) throw new Error('a simulated fault')
           return this.#next
-        }),
+        }, this.commitMs),
       read: (from, bytesMax) =>
         this.#call(() => {
           requireHistory()
-          if (from < this.#first) throw new Error(`offset ${from} is trimmed`)
-          const found = this.batches.filter(({ next }) => next > from).slice(0, 1 + this.below(bytesMax / 8192))
-          const damage = found.findIndex(({ first, next }) => [...this.damaged].some((at) => at >= first && at < next))
+          if (from < this.#first && this.#gaps === undefined) throw new Error(`offset ${from} is trimmed`)
+          const batches = [...this.#trimmed, ...this.batches]
+          if (from < batches[0]?.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `offset ${from} is removed`)
+          const found = batches.filter(({ next }) => next > from).slice(0, 1 + this.below(bytesMax / 8192))
+          const damage = found.findIndex((batch) => this.#isDamaged(batch))
+          if (damage === 0 && (this.skipsDamage || this.#gaps?.some(([first]) => first === found[0].first)))
+            throw lostRangeError('the schedule', [found[0].first, found[0].next])
           if (damage === 0) throw new WalrusError('SEGMENT_CORRUPT', 'a simulated checksum error')
           if (damage > 0) found.length = damage
           const bytes = Buffer.concat(found.map((batch) => batch.bytes))
@@ -263,6 +297,8 @@ export class ScheduleWorld {
         this.#call(() => {
           requireHistory()
           this.#first = Math.max(this.#first, before)
+          const trimmed = this.batches.filter(({ next }) => this.#gaps !== undefined && next <= before)
+          this.#trimmed = [...this.#trimmed, ...trimmed].slice(-TRIMMED_BATCHES)
           this.batches = this.batches.filter(({ next }) => next > before)
         }),
       close: async () => {},
@@ -283,7 +319,7 @@ export class ScheduleWorld {
     const end = (): number => partition.batches.at(-1)?.next ?? 0
     const store = (records: readonly ScheduledRecord[], sequence: number, timestampMs: number): boolean => {
       if (epoch !== partition.epoch || sequence !== partition.records.length || this.refusing.has(topic)) return false
-      if (partition.isRefusing) return false
+      if (partition.isRefusing || this.logBytes >= this.diskBytes) return false
       this.dateMs()
       const times = { timestampMs, storedMs: this.clock.nowMs(), dateMaxMs: this.dateMaxMs }
       for (const { value, headers } of records) partition.records.push({ text: textOf(value), headers, ...times })
@@ -308,7 +344,7 @@ export class ScheduleWorld {
           const some = records.slice(0, this.below(records.length + 1))
           this.clock.after(this.below(2) * this.below(100), () => void store(some, sequence, timestampMs))
           throw new Error('a simulated fault')
-        }),
+        }, this.commitMs),
       close: () => void this.writers.open--,
     }
   }

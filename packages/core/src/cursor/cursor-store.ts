@@ -9,6 +9,7 @@ import { loadState } from '../log/state-file.js'
 import type { TopicRequest } from '../log/topics/topic-store.js'
 import { WalSegmentReader } from '../log/wal/wal-reader.js'
 import { indexFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
+import type { ReadGap } from '../segment/segment-reader.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { removeIfExists } from '../storage/publish-file.js'
 import { type CursorEntry, type CursorTable, decodeCursor } from './cursor.js'
@@ -46,17 +47,18 @@ export const commitsMax = (table: CursorTable): number => Math.max(COMMITS_MAX, 
 
 /**
  * Reads the offsets [from, end) of the cursor log in `directory` into `table`. `from` defaults to the start of the log, and `end` must not
- * exceed the high watermark. Throws `SEGMENT_CORRUPT`.
+ * exceed the high watermark. Returns the gaps that it has passed. Other damage throws `SEGMENT_CORRUPT`, unless `skip` is set.
  */
 export function readCursorLog(
   fs: FileSystem,
   directory: string,
-  range: { from: number | undefined; end: number },
+  range: { from: number | undefined; end: number; skip?: boolean },
   table: CursorTable,
-): void {
+): ReadGap[] {
   const from = range.from ?? segmentBases(fs.list(directory))[0] ?? range.end
-  if (from >= range.end) return
-  const reader = new WalSegmentReader(fs, directory)
+  if (from >= range.end) return []
+  const reader = new WalSegmentReader(fs, directory, { skip: range.skip ?? false })
+  const gaps: ReadGap[] = []
   try {
     let region = Region.allocate(READ_CHUNK_BYTES)
     let at = reader.locate(from)
@@ -65,8 +67,10 @@ export function readCursorLog(
       if (filled.bytesNeeded !== undefined) region = Region.allocate(filled.bytesNeeded)
       for (let batch = 0; batch < filled.bytes; batch += batchLength(region, batch))
         takeBatch(region, batch, from, table)
+      if (filled.gap !== undefined && filled.gap.to > from) gaps.push(filled.gap)
       at = filled.next
     }
+    return gaps
   } finally {
     reader.close()
   }

@@ -3,6 +3,8 @@
 import { type History, type PoolGauges, SCHEDULE_ID_LENGTH_MAX, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
 import type { DueClock } from '../../runtime/due-alarm.js'
+import type { FreeBytes } from './disk-room.js'
+import type { LostRange } from './visit-values.js'
 
 /** Identifies the topic that records are scheduled for, as distinct from a later topic with the same name. */
 export interface ScheduleTarget {
@@ -187,6 +189,8 @@ export interface ScheduleLog {
   readonly next: number
   /** The log's epochs. No new epoch starts while the log is open. */
   readonly history: History
+  /** The ranges that repairs have skipped. Omitted if the log can have none. If it is set, a read below `first` may still succeed. */
+  readonly gaps?: readonly LostRange[]
   /**
    * Appends the batches in order, and resolves to the offset after them once all are durable. If it rejects, any of them may be stored. It
    * must not succeed after another scheduler has opened the log.
@@ -194,7 +198,7 @@ export interface ScheduleLog {
   append(batches: Uint8Array[][]): Promise<number>
   /**
    * Reads about `bytesMax` of whole batches that end after `from`; the first may begin before it. With `isScan`, the next scan read may
-   * reuse the returned memory.
+   * reuse the returned memory. Rejects with `lostRangeError` if `from` is in a gap.
    */
   read(from: number, bytesMax: number, isScan?: boolean): Promise<Uint8Array>
   trim(before: number): Promise<void>
@@ -224,6 +228,8 @@ export interface SchedulerPort {
   /** The maximum number of open writers, if they hold resources. Idle writers are closed to stay within it. */
   readonly writersMax?: number | undefined
   readonly pools?: PoolGauges | undefined
+  /** Omitted if the log is not on one disk. */
+  readonly freeBytes?: FreeBytes | undefined
   /** Called if the log has pending records with ids or recurring records when it is opened. 0.5.0 did not record that feature. */
   onJobsFound?(): void
   /** Reports a failure of background work. */

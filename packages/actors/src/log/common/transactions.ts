@@ -14,6 +14,7 @@ import {
   TRANSACTION_BYTES_MAX,
   WalrusError,
 } from '@walrus-log/core'
+import type { FreeBytes } from './disk-room.js'
 
 /** The records of one batch, without its header. */
 export interface EncodedRecords {
@@ -181,7 +182,7 @@ export interface StagingLog extends PartitionProducer {
   readonly next: number
   /** The id of the last epoch that followed a possible loss of records, or 0. */
   readonly lossId: number
-  /** Reads about `bytesMax` of whole batches that end after `from`; the first may begin before it. */
+  /** Reads about `bytesMax` of whole batches that end after `from`; the first may begin before it. In a gap, rejects with `lostRangeError`. */
   read(from: number, bytesMax: number): Promise<Uint8Array>
   /** Rejects with `LOG_DIVERGED` if `lossId` is out of date. */
   trim(before: number): Promise<unknown>
@@ -192,6 +193,8 @@ export interface TransactionPort {
   /** Whether native clients can outlive the coordinator, and repeat their requests to its successor. */
   readonly hasRemoteClients: boolean
   readonly pools?: PoolGauges
+  /** Omitted if the log is not on one disk. */
+  readonly freeBytes?: FreeBytes
   /** Creates the topic if necessary. */
   openStaging(): Promise<StagingLog>
   /** Records the feature `copied-transactions`. Resolves to false while a node lacks it. Omitted if no other release can read the log. */

@@ -9,8 +9,29 @@ import {
   emptyRecordParts,
   Region,
   readRecord,
+  systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
+
+/** The offsets [from, to), whose loss the operator has accepted with a repair or with `recovery: 'skip'`. */
+export type LostRange = [from: number, to: number]
+
+/** The error of a read that begins in a lost range. Any other damage may still be undone, so its reader must wait. */
+export function lostRangeError(topic: string, range: LostRange, effect = 'restore a backup'): WalrusError {
+  const [offset, next] = range
+  const message = `${topic} has lost offsets ${offset} to ${next - 1} to damage; ${effect}`
+  return new WalrusError('SEGMENT_CORRUPT', message, { offset, next })
+}
+
+/** The inverse of `lostRangeError`. Returns undefined for any other error. */
+export function lostRangeOf(error: unknown): LostRange | undefined {
+  if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') return undefined
+  const { offset, next } = error as WalrusError
+  return offset === undefined || next === undefined ? undefined : [offset, next]
+}
+
+/** The smallest range that covers all of these, which are in ascending order. */
+export const spanOf = (ranges: readonly LostRange[]): LostRange => [ranges[0][0], ranges.at(-1)![1]]
 
 /** Visits an internal topic's values at offsets [from, end), as views of `batches`. Returns the offset at which to continue. */
 export function visitValues(

@@ -1,4 +1,4 @@
-import { FailureWarnings } from '@walrus-log/core'
+import { FailureWarnings, isInternalTopic } from '@walrus-log/core'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import type { LogEvent } from '../common/events.js'
 
@@ -22,8 +22,11 @@ export function warnOfFailures(log: string): (event: { type: string }) => void {
     const error = 'error' in event ? event.error : undefined
     const kept = event.type === 'recovered' && event.kept.length > 0 ? event.kept.join(', ') : undefined
     const lost = kept && `acknowledged records were truncated at damage, and saved in ${kept}`
+    // No reader of the application's would notice this loss.
+    const isHidden = event.type === 'log-diverged' && event.reason === 'damage' && isInternalTopic(event.topic)
+    const shortened = isHidden ? `its records from offset ${event.offsets[0]} on were lost` : undefined
     const task = event.type === 'task-failed' ? `${event.task} has failed, and will be retried` : undefined
-    const what = FAILURES[event.type] ?? task ?? lost ?? (error && event.type)
+    const what = FAILURES[event.type] ?? task ?? shortened ?? lost ?? (error && event.type)
     if (what === undefined) return
     const topic = 'topic' in event ? `, topic '${event.topic}'` : ''
     const partition = 'partition' in event ? `, partition ${event.partition}` : ''

@@ -16,6 +16,7 @@ import {
   type KnownTimes,
   type LocalRetention,
   liveCursorCopies,
+  loadGaps,
   loadRegistry,
   loadState,
   noteEvictions,
@@ -26,12 +27,14 @@ import {
   type PartitionSize,
   partitionSize,
   planOffload,
+  type ReadGap,
   type ReadPosition,
   Region,
   readCursorLog,
   requireSafeTrim,
   SegmentReader,
   type SettledSegment,
+  segmentBases,
   stubSegment,
   type TopicConfig,
   type TopicOwner,
@@ -43,6 +46,7 @@ import {
   type WrittenEnd,
 } from '@walrus-log/core'
 import { type OpeningCalls, openingCalls, type TopicFiles } from '../common/opening-calls.js'
+import type { LostRange } from '../common/visit-values.js'
 import { type ForgetReply, type ForgetRequest, forget } from './forget-task.js'
 import {
   type CompactRequest,
@@ -72,7 +76,10 @@ export interface NamespaceCalls extends OpeningCalls {
   firstOffsets(directories: string[]): number[]
   partitionSize(directory: string, openBaseOffset: number, openBytes: number): PartitionSize
   readBatches(request: BatchesRequest): BatchesReply
-  readCursors(directory: string, from: number | undefined, end: number): CursorEntry[]
+  /** The ranges that repairs have recorded as lost. */
+  recordedGaps(directory: string): LostRange[]
+  /** With `skip`, damage counts as a gap. */
+  readCursors(directory: string, from: number | undefined, end: number, skip: boolean): CursorsReply
   cursorsFirstOffset(directory: string, before: number): number | undefined
   trimCursors(directory: string): void
   noteEvictions(topic: string, results: OpeningResult[]): void
@@ -113,10 +120,14 @@ export function namespaceCalls(fs: FileSystem, directory: string): NamespaceCall
     firstOffsets: (directories) => directories.map((partition) => loadState(fs, partition).offsetFirst),
     partitionSize: (partition, openBaseOffset, openBytes) => partitionSize(fs, partition, openBaseOffset, openBytes),
     readBatches: (request) => readBatches(fs, request),
-    readCursors(partition, from, end) {
+    recordedGaps: (partition) =>
+      segmentBases(fs.list(partition))
+        .flatMap((base) => loadGaps(fs, partition, base)?.gaps ?? [])
+        .map(({ offsetFrom, offsetTo }) => [offsetFrom, offsetTo]),
+    readCursors(partition, from, end, skip) {
       const table = new CursorTable()
-      readCursorLog(fs, partition, { from, end }, table)
-      return liveCursorCopies(table)
+      const gaps = readCursorLog(fs, partition, { from, end, skip }, table)
+      return { entries: liveCursorCopies(table), gaps }
     },
     noteEvictions: (topic, results) => noteEvictions(fs, path.join(directory, topic), results),
     cursorsFirstOffset: (partition, before) => firstOffsetAfterTrim(fs, partition, before),
@@ -149,6 +160,11 @@ function waitBeyond(timeMs: number): void {
   }
 }
 
+export interface CursorsReply {
+  entries: CursorEntry[]
+  gaps: ReadGap[]
+}
+
 export interface BatchesRequest {
   directory: string
   from: number
@@ -159,6 +175,8 @@ export interface BatchesRequest {
   end: WrittenEnd & { offset: number }
   /** A position at or before `from`. It avoids a search, which is slow in a segment that has no index yet. */
   near: ReadPosition | undefined
+  /** Whether damage counts as a gap. */
+  skip?: boolean
 }
 
 export interface BatchesReply {
@@ -166,24 +184,27 @@ export interface BatchesReply {
   batches: Uint8Array
   /** The batch boundaries found during the read, in ascending order. */
   positions: ReadPosition[]
+  /** Set if `from` is in a gap. */
+  gap?: ReadGap | undefined
 }
 
 /** Reads once from any offset of a partition, for a caller that keeps no reader open. Throws `SEGMENT_CORRUPT` or `OFFSET_OUT_OF_RANGE`. */
 function readBatches(fs: FileSystem, request: BatchesRequest): BatchesReply {
-  const { directory, from, bytesMax, into, end, near } = request
-  const reader = new SegmentReader(fs, directory)
+  const { directory, from, bytesMax, into, end, near, skip = false } = request
+  const reader = new SegmentReader(fs, directory, { skip })
   try {
     const positions: ReadPosition[] = []
     let region = into === undefined ? Region.allocate(bytesMax) : new Region(into)
     for (let at = near ?? reader.locate(from); ; ) {
-      const { bytes, bytesNeeded, next } = reader.fill(at, region, end.offset, true, end)
+      const { bytes, bytesNeeded, next, gap } = reader.fill(at, region, end.offset, true, end)
       at = next
       if (bytesNeeded !== undefined) {
         region = Region.allocate(bytesNeeded)
         continue
       }
       positions.push(next)
-      if (bytes === 0 || next.offset > from) return { batches: region.u8.subarray(0, bytes), positions }
+      const isAtEnd = bytes === 0 && gap === undefined
+      if (isAtEnd || next.offset > from) return { batches: region.u8.subarray(0, bytes), positions, gap }
     }
   } finally {
     reader.close()

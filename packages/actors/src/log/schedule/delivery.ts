@@ -13,9 +13,17 @@ import { DueAlarm } from '../../runtime/due-alarm.js'
 import { DueIndex } from '../../runtime/due-index.js'
 import { partitionOfKey } from '../append/partitioner.js'
 import type { ScheduledRecord, SchedulerPort, ScheduleTarget } from '../common/schedule.js'
+import { lostRangeOf } from '../common/visit-values.js'
 import { idOf, recordOf } from './occurrences.js'
-import { appendedFrom, CandidateItems, countConfirmed, digestOf, type PendingItems } from './reconcile.js'
-import { type IntentPart, itemBytes, type Occurrence, type StoredItem } from './schedule-format.js'
+import {
+  appendedFrom,
+  type CandidateItem,
+  CandidateItems,
+  countConfirmed,
+  digestOf,
+  type PendingItems,
+} from './reconcile.js'
+import { type IntentPart, itemBytes, type Occurrence, type SequenceRange, type StoredItem } from './schedule-format.js'
 import { type DeliveryProgress, keyOf, type TopicSchedule } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
 import type { OpenWriter, WriterPool } from './writer-pool.js'
@@ -50,7 +58,7 @@ interface DueItem {
  * show which items were appended. The other items stay pending. A replaced scheduler may also open a producer, but it cannot store an
  * intent, so it appends nothing.
  *
- * If the schedule's log has lost its tail, the topic has records that no entry accounts for. They are matched against the pending items
+ * If the schedule's log has lost its tail or has a gap, the topic has records that no entry accounts for. They are matched against the pending items
  * before anything else is appended; see `reconcile.ts`.
  *
  * A recurring item stays pending. Its intent has the time of each occurrence and of the next one, to which the outcome moves the item.
@@ -105,7 +113,10 @@ export class ScheduleDelivery {
   /** Whether some pending items may already be in the topic. */
   get #isInDoubt(): boolean {
     if (this.#pending === undefined) return false
-    const lossAt = this.#store.history.findLast(isDivergence)?.offset ?? -1
+    if (this.#progress?.unchecked.size) return true
+    const { history, state } = this.#store
+    // The entry at `lostEnd` follows the gap.
+    const lossAt = Math.max(history.findLast(isDivergence)?.offset ?? -1, state.lostEnd || -1)
     return this.#isBehind || lossAt > (this.#progress?.reconciledAt ?? -1)
   }
 
@@ -186,7 +197,7 @@ export class ScheduleDelivery {
     })
   }
 
-  /** Reads the first due items and occurrences, in order. Corrupt items are reported and postponed. */
+  /** Reads the first due items and occurrences, in order. Corrupt items are reported and postponed, and lost ones are dropped. */
   async #readDue(partitions: number, nowMs: number): Promise<DueItem[]> {
     const items: DueItem[] = []
     const pending = this.#pending
@@ -195,7 +206,7 @@ export class ScheduleDelivery {
     const queue = new DueIndex()
     queue.reserve(Math.min(pending.due.size, STEP_ITEMS_MAX))
     for (const id of pending.firstDue(nowMs, STEP_ITEMS_MAX)) queue.set(id, pending.dueMsOf(id)!)
-    const damaged: number[] = []
+    const unread: number[] = []
     let cause: unknown
     let bytes = 0
     let occurrences = 0
@@ -207,10 +218,12 @@ export class ScheduleDelivery {
         item = await read(id)
       } catch (error) {
         if (!isDamage(error)) throw error
-        cause = error
+        const gap = lostRangeOf(error)
+        if (gap === undefined) cause = error
+        else await this.#store.dropLost(gap)
       }
       if (item === undefined) {
-        damaged.push(id)
+        unread.push(id)
         continue
       }
       const due = item.repeat === undefined ? { record: item, occurrence: null } : this.#occur(id, item, dueMs, nowMs)
@@ -221,10 +234,11 @@ export class ScheduleDelivery {
       occurrences++
       if (due.occurrence[1] <= nowMs) queue.set(id, due.occurrence[1])
     }
+    const damaged = unread.filter((id) => pending.offsetOf(id) !== undefined)
     if (damaged.length === 0) return items
     for (const id of damaged) pending.postpone(id, this.#port.clock.dateMs() + DAMAGED_RETRY_MS)
     const ids = damaged.map((id) => idOf(this.#store.history, id))
-    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${ids.join(', ')}, which stay pending while the others are delivered; run 'walrus verify', or cancel them`
+    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${ids.join(', ')}, which stay pending while the others are delivered; restore the file that 'walrus verify' names, accept the loss with its '--repair skip', or cancel them`
     this.#report(new WalrusError('SEGMENT_CORRUPT', message, { offset: damaged[0], cause }))
     return items
   }
@@ -277,17 +291,19 @@ export class ScheduleDelivery {
   async #reconcile(partitions: number): Promise<void> {
     const pending = this.#pending!
     const { state } = this.#store
-    const candidates = new CandidateItems(this.#itemsOf(pending), this.#inherited ?? [], (id, record) =>
+    const likelyPartition = (id: number, record: StoredItem): number | undefined =>
       (record.partition ?? record.key) === null && partitions > 1
         ? undefined
-        : partitionOf(pending, id, record, partitions),
-    )
+        : partitionOf(pending, id, record, partitions)
+    const candidates = new CandidateItems(this.#itemsOf(pending), this.#inherited ?? [], likelyPartition, state.lostEnd)
     const ends: IntentPart[] = []
     for (let partition = 0; partition < partitions; partition++) {
       await this.#withWriters([{ partition }], async ([writer]) => {
         ends.push({ partition, sequence: writer.sequenceNext, ids: [], bytes: [] })
         if (candidates.isEmpty) return
         const known = this.#progress?.sequences.get(partition)
+        const unchecked = this.#progress?.unchecked.get(partition)
+        if (unchecked !== undefined) await this.#checkGaps(writer, unchecked, known!, candidates)
         const sinceMs = known === undefined ? state.progressSinceMs : undefined
         let unread = writer.sequenceNext - (known ?? writer.sequenceNext)
         for await (const records of appendedFrom(writer, known ?? 0, sinceMs)) {
@@ -319,10 +335,48 @@ export class ScheduleDelivery {
     this.#isBehind = false
   }
 
+  /**
+   * Accounts for the items that were appended with the sequences in `ranges`. Later records up to `known` have their entries, but their
+   * occurrences count too, because they may belong to a lost replacement of a pending item. One entry stores the result.
+   */
+  async #checkGaps(
+    writer: OpenWriter,
+    ranges: SequenceRange[],
+    known: number,
+    candidates: CandidateItems,
+  ): Promise<void> {
+    const { partition } = writer
+    const found = new Map<number, CandidateItem>()
+    let unread = ranges.reduce((count, [from, to]) => count + Math.max(to - from, 0), 0)
+    let unmatchedMs = Number.NEGATIVE_INFINITY
+    for await (const records of appendedFrom(writer, ranges[0][0])) {
+      for (const record of records) {
+        const isLost = ranges.some(([from, to]) => record.sequence >= from && record.sequence < to)
+        if (isLost) unread--
+        else if (record.sequence >= known || record.occurrence?.isManual !== false) continue
+        const item = await candidates.take(partition, record)
+        if (item !== undefined) found.set(item.id, item)
+        else if (isLost) unmatchedMs = Math.max(unmatchedMs, record.timestampMs)
+      }
+    }
+    this.#reportUnchecked(candidates.takeUnreadable(unmatchedMs))
+    if (unread > 0) this.#reportUnread(partition, unread)
+    const items = [...found.values()]
+    const part: IntentPart = {
+      partition,
+      sequence: known - items.length,
+      ids: items.map(({ id }) => id),
+      bytes: items.map(({ bytes }) => bytes),
+      occurrences: items.map(({ occurrence }) => occurrence ?? null),
+    }
+    await this.#storeFound([part], 'some')
+  }
+
   async #storeFound(parts: IntentPart[], found: 'some' | 'all'): Promise<void> {
     const target = this.#target
+    const { lostEnd } = this.#store.state
     await all([
-      this.#store.write({ type: 'intent', target, parts, found }),
+      this.#store.write({ type: 'intent', target, parts, found, ...(lostEnd > 0 && { lostEnd }) }),
       this.#store.write({ type: 'appended', target, counts: parts.map(({ ids }) => ids.length) }),
     ])
   }

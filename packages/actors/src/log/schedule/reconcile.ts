@@ -187,9 +187,9 @@ export class CandidateItems {
   readonly isEmpty: boolean
 
   /** Ignores the items that were scheduled after the loss, unless they recur. Those may continue an item that the log has lost. */
-  constructor(items: PendingItems, inherited: readonly IntentPart[], partitionOf: PartitionOf) {
+  constructor(items: PendingItems, inherited: readonly IntentPart[], partitionOf: PartitionOf, lostEnd: number) {
     const { pending, history } = items
-    const idEnd = history.at(-1)!.offset
+    const idEnd = Math.max(history.at(-1)!.offset, lostEnd)
     const { ids, dueMs } = pending.dueItems()
     this.#all = Array.from(ids, (id, at) => ({ id, dueMs: dueMs[at], bytes: 0, isTaken: false }))
       .filter(({ id }) => id < idEnd && pending.recurring.get(id) === undefined)

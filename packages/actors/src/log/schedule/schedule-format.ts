@@ -48,6 +48,9 @@ export interface IntentPart {
   occurrences?: (Occurrence | null)[] | undefined
 }
 
+/** A producer's sequences [from, to). */
+export type SequenceRange = [from: number, to: number]
+
 /** A client's last request and its reply. */
 export interface ScheduleReceipt extends Omit<ScheduleReply, 'outcomes'> {
   request: number
@@ -90,6 +93,8 @@ export type ScheduleChange =
        * partition. Earlier releases ignore this field, and get the same result from the `appended` entry that follows.
        */
       found?: 'some' | 'all'
+      /** With `found`: the writer's `ScheduleState.lostEnd`, unless that is 0. The parts' partitions have then been checked for that loss. */
+      lostEnd?: number
     }
   /** Closes the intent. `counts` has the number of items appended from each part. */
   | { type: 'appended'; target: ScheduleTarget; counts: number[] }
@@ -109,6 +114,9 @@ export type CheckpointPart =
       progressSinceMs?: number
       /** See `ScheduleState.outcomes`. Earlier releases omit this. */
       outcomes?: [client: string, outcomes: ItemOutcome[]][]
+      /** See `ScheduleState.lostEnd` and `DeliveryProgress.unchecked`. Set only if the log has had a gap. */
+      lostEnd?: number
+      unchecked?: [target: ScheduleTarget, ranges: [partition: number, ranges: SequenceRange[]][]][]
     }
   | {
       type: 'target'

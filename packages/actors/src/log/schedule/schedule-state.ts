@@ -1,5 +1,5 @@
 import { DueIndex, type DueItems } from '../../runtime/due-index.js'
-import { type ItemOutcome, REPEAT_MS_MAX, type ScheduleTarget } from '../common/schedule.js'
+import { type ItemOutcome, NO_ID, REPEAT_MS_MAX, type ScheduleTarget } from '../common/schedule.js'
 import { NameIndex, SLOT_FLOATS } from './name-index.js'
 import type {
   CheckpointPart,
@@ -8,6 +8,7 @@ import type {
   RequestEffects,
   ScheduleChange,
   ScheduleReceipt,
+  SequenceRange,
 } from './schedule-format.js'
 
 /** How long receipts are kept. This must exceed the clients' retry period, or a retried request could be stored twice. */
@@ -116,6 +117,8 @@ export interface DeliveryProgress {
   readonly sequences: Map<number, number>
   /** The offset of the entry that completed the last reconciliation, -1 if there was none, or `RECONCILING`. */
   reconciledAt: number
+  /** By partition, the sequences that the entries in each gap of the log have used. They remain to be compared with the pending items. */
+  readonly unchecked: Map<number, SequenceRange[]>
 }
 
 /** A reconciliation has begun, and the next scheduler must finish it. Below -1, which stands for a history without a loss. */
@@ -141,6 +144,10 @@ export class ScheduleState {
   cleanedTo = 0
   /** The size of the log from `cleanedTo` on. */
   logBytes = 0
+  /** The offset after the last gap that a replay has passed, or 0. */
+  lostEnd = 0
+  /** The partitions that have had an intent since that gap. Undefined if it precedes the checkpoint. */
+  #resumed: Set<string> | undefined
   #hasCheckpoint = false
 
   get pendingBytes(): number {
@@ -168,13 +175,34 @@ export class ScheduleState {
     if (change.type === 'dropped' || pending.due.size === 0) this.targets.delete(keyOf(change.target))
   }
 
+  /** Passes a gap that ends at `end`. It may have closed any intent and opened another, so the next `appended` cannot be interpreted. */
+  skip(end: number): void {
+    this.lostEnd = end
+    this.#resumed = new Set()
+    for (const pending of this.targets.values()) pending.intent = []
+  }
+
+  /** A partition's first intent after a gap shows which sequences the gap has used. */
+  #resume(
+    { target, sequences, unchecked }: DeliveryProgress,
+    { partition, sequence }: IntentPart,
+    isChecked: boolean,
+  ): void {
+    const key = `${keyOf(target)} ${partition}`
+    if (isChecked) unchecked.delete(partition)
+    else if (this.#resumed?.has(key) === false)
+      unchecked.set(partition, [...(unchecked.get(partition) ?? []), [sequences.get(partition) ?? 0, sequence]])
+    this.#resumed?.add(key)
+  }
+
   #beginIntent(
     pending: TopicSchedule,
-    { parts, found }: Extract<ScheduleChange, { type: 'intent' }>,
+    { parts, found, lostEnd = 0 }: Extract<ScheduleChange, { type: 'intent' }>,
     offset: number,
   ): void {
     const progress = this.#progress(pending.target)
     pending.intent = parts
+    if (this.lostEnd > 0) for (const part of parts) this.#resume(progress, part, lostEnd >= this.lostEnd)
     for (const { partition, sequence } of parts) progress.sequences.set(partition, sequence)
     if (found === undefined) return
     const counts = parts.map(({ ids }) => ids.length)
@@ -197,7 +225,8 @@ export class ScheduleState {
 
   #progress(target: ScheduleTarget): DeliveryProgress {
     const key = keyOf(target)
-    if (!this.progress.has(key)) this.progress.set(key, { target, sequences: new Map(), reconciledAt: -1 })
+    if (!this.progress.has(key))
+      this.progress.set(key, { target, sequences: new Map(), reconciledAt: -1, unchecked: new Map() })
     return this.progress.get(key)!
   }
 
@@ -205,7 +234,7 @@ export class ScheduleState {
     const firstId = offset - change.dueMs.length
     for (const [index, dueMs] of change.dueMs.entries()) if (dueMs !== null) pending.due.set(firstId + index, dueMs)
     const cancelled = change.cancels.map((id) => pending.remove(id))
-    if (change.jobs !== undefined) addJobs(pending, change.jobs, firstId)
+    if (change.jobs !== undefined) addJobs(pending, change.jobs, firstId, this.lostEnd > 0)
     pending.bytes += change.bytes
     if (this.progressSinceMs === Number.POSITIVE_INFINITY) this.progressSinceMs = change.dateMs ?? this.progressSinceMs
     const client = clientKeyOf(change.target, change.client)
@@ -262,17 +291,25 @@ export class ScheduleState {
     this.logBytes -= bytes
   }
 
-  /** Drops the items stored below `first`, the log's first offset. Returns their number. */
-  dropBelow(first: number): number {
-    let count = 0
+  /** Drops the items that are not `intact`, which are those found from offset `first` on. Returns how many each topic has lost. */
+  dropLost(first: number, intact: ReadonlySet<number>): [topic: string, count: number][] {
+    const counts: [string, number][] = []
     for (const [key, pending] of this.targets) {
-      for (const id of pending.due.items().ids) if (pending.offsetOf(id)! < first && pending.remove(id)) count++
+      const lost = pending.due.items().ids.filter((id) => !intact.has(id))
+      for (const id of lost) pending.remove(id)
+      if (lost.length > 0) counts.push([pending.target.topic, lost.length])
       if (pending.due.size === 0) this.targets.delete(key)
     }
+    for (const [key, { unchecked }] of this.progress) if (!this.targets.has(key)) unchecked.clear()
     this.cleanedTo = first
-    // Without a checkpoint, the sequences of the trimmed intents are unknown.
-    if (!this.#hasCheckpoint) this.progressSinceMs = Number.POSITIVE_INFINITY
-    return count
+    // Without a checkpoint, the sequences of the trimmed intents are unknown. After a gap, the whole target is searched instead.
+    if (!this.#hasCheckpoint && this.lostEnd === 0) this.progressSinceMs = Number.POSITIVE_INFINITY
+    return counts
+  }
+
+  /** Whether a gap has left pending items that may already be in the middle of their topic. */
+  get hasUnchecked(): boolean {
+    return [...this.targets.keys()].some((key) => this.progress.get(key)?.unchecked.size)
   }
 
   #pending(target: ScheduleTarget): TopicSchedule {
@@ -291,6 +328,10 @@ export class ScheduleState {
       progress: Array.from(this.progress.values(), (each) => [each.target, each.reconciledAt, [...each.sequences]]),
       progressSinceMs: this.progressSinceMs,
       outcomes: [...this.outcomes],
+      ...(this.lostEnd > 0 && {
+        lostEnd: this.lostEnd,
+        unchecked: Array.from(this.progress.values(), ({ target, unchecked }) => [target, [...unchecked]]),
+      }),
     }
     for (const pending of this.targets.values()) {
       const { target, bytes, intent } = pending
@@ -319,7 +360,10 @@ export class ScheduleState {
       for (const client of this.receipts.keys()) this.#countReceipt(client, 1)
       for (const [client, outcomes] of part.outcomes ?? []) this.#setOutcomes(client, outcomes)
       for (const [target, reconciledAt, sequences] of part.progress ?? [])
-        this.progress.set(keyOf(target), { target, reconciledAt, sequences: new Map(sequences) })
+        this.progress.set(keyOf(target), { target, reconciledAt, sequences: new Map(sequences), unchecked: new Map() })
+      for (const [target, partitions] of part.unchecked ?? [])
+        for (const [partition, ranges] of partitions) this.#progress(target).unchecked.set(partition, ranges)
+      this.lostEnd = part.lostEnd ?? 0
       this.progressSinceMs = part.progressSinceMs ?? Number.POSITIVE_INFINITY
       return
     }
@@ -341,8 +385,11 @@ function addJobs(
   pending: TopicSchedule,
   { names, recurring, replaced }: RequestEffects['jobs'] & {},
   firstId: number,
+  isAfterGap: boolean,
 ): void {
   for (const id of replaced) pending.remove(id)
+  // The gap may have had the entry that removed a name's earlier item.
+  if (isAfterGap) for (const [, high, low] of names) pending.remove(pending.names.get([high, low]) ?? NO_ID)
   for (const [index, high, low] of names) pending.names.set(high, low, firstId + index)
   for (const [index, lastMs] of recurring) pending.recurring.set(firstId + index, lastMs)
 }

@@ -6,9 +6,10 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
+import { KEPT_BYTES_MIN, noRoomError, reserveBytes } from '../common/disk-room.js'
 import { closedError } from '../common/errors.js'
 import type { ScheduleLog, SchedulerPort } from '../common/schedule.js'
-import { visitValues } from '../common/visit-values.js'
+import { type LostRange, lostRangeError, lostRangeOf, spanOf, visitValues } from '../common/visit-values.js'
 import {
   decodeEntry,
   decodeItem,
@@ -16,6 +17,7 @@ import {
   encodeItem,
   isChange,
   isItem,
+  itemBytes,
   type ScheduleChange,
   type StoredItem,
 } from './schedule-format.js'
@@ -31,6 +33,12 @@ const STEP_BYTES = 1024 * 1024
 const SLACK_BYTES = 4 * 1024 * 1024
 /** The lower bound for the slack. With less slack, the entries written by one trim would trigger another trim. */
 const SLACK_BYTES_MIN = 4096
+/** The log may be this many times the size of its pending items. A smaller factor means more copying. */
+const GROWTH = 2
+const GROWTH_ON_FULL_DISK = 1.25
+/** The client of the requests that cancel lost items. No real client has this id. */
+const OWN_CLIENT = -1
+const READING = 'reading the scheduled records'
 
 interface Write {
   change: ScheduleChange
@@ -44,7 +52,7 @@ interface Group {
   written: Promise<void>
 }
 
-type StorePort = Pick<SchedulerPort, 'openLog' | 'onFailed' | 'sooner'>
+type StorePort = Pick<SchedulerPort, 'openLog' | 'onFailed' | 'sooner' | 'freeBytes'>
 
 /** Returns undefined if the item is not pending, or if the log has lost it. */
 export type ItemReader = (id: number) => Promise<StoredItem | undefined>
@@ -67,7 +75,7 @@ const storedBytes = (value: Uint8Array): number => value.length + RECORD_HEADER_
  * Invariants: `state` reflects exactly the entries below `#next`, which are durable; `state.cleanedTo <= #checkpoint`.
  */
 export class ScheduleStore {
-  readonly state = new ScheduleState()
+  state = new ScheduleState()
   readonly #port: StorePort
   readonly #log: ScheduleLog
   readonly #slackBytes: number
@@ -81,6 +89,12 @@ export class ScheduleStore {
   #tailBytes = 0
   /** Whether a corrupt pending item at the start of the log blocks trimming. Trimming is retried after the next checkpoint. */
   #isTrimBlocked = false
+  /** Set once a replay has lost something. A checkpoint spares the next one that work and the report, and earlier releases the gap. */
+  #hasLost = false
+  /** Whether the last new items were refused for lack of disk space. */
+  #isDiskFull = false
+  /** The size of the items that `write` has accepted, and that are not durable yet. */
+  #unwrittenBytes = 0
   #gathering: Group | undefined
   #maintaining: Promise<void> | undefined
   /** Set once the store has failed or closed. Further writes throw this error. */
@@ -112,12 +126,33 @@ export class ScheduleStore {
   }
 
   async #replay(): Promise<void> {
-    const { state } = this
-    const found = await this.#findCheckpoint()
-    const checkpoint = found !== null && found >= this.#log.first ? found : null
-    this.#checkpoint = checkpoint
+    const { first, gaps } = this.#log
+    // Trimming removes only whole segments, so the predecessor of a damaged checkpoint usually still exists.
+    const floor = gaps === undefined ? first : 0
+    let lost: LostRange[] | undefined
+    for (let end = this.#next; lost === undefined; end = this.#checkpoint!) {
+      const found = await this.#findCheckpoint(floor, end)
+      this.#checkpoint = found !== null && found >= floor ? found : null
+      lost = await this.#replayFrom(this.#checkpoint)
+    }
+    if (gaps !== undefined && this.#checkpoint === null && first > 0) lost.unshift([0, first])
+    const hasLostItems = gaps?.some((range) => this.#itemsIn(range).length > 0)
+    if (lost.length > 0 || hasLostItems || this.state.cleanedTo < first) await this.#recount()
+    if (lost.length === 0) return
+    this.#hasLost = true
+    const effect = 'the calls that scheduled, replaced or cancelled records there are undone; repeat them'
+    this.#port.onFailed(READING, lostRangeError(SCHEDULE_TOPIC, spanOf(lost), effect))
+  }
+
+  /** Builds a new state, and resolves to the gaps that it has passed, or to undefined if the checkpoint has one. */
+  async #replayFrom(checkpoint: number | null): Promise<LostRange[] | undefined> {
+    const state = new ScheduleState()
+    this.state = state
+    this.#checkpointBytes = 0
+    this.#tailBytes = 0
+    const lost: LostRange[] = []
     let isRestoring = checkpoint !== null
-    await this.#scan(checkpoint ?? this.#log.first, this.#next, (value, offset) => {
+    const visit = (value: Uint8Array, offset: number): void => {
       const entry = decodeEntry(value, offset)
       if (isRestoring) this.#checkpointBytes += storedBytes(value)
       else this.#tailBytes += storedBytes(value)
@@ -128,38 +163,86 @@ export class ScheduleStore {
         isRestoring = entry.type !== 'end'
       }
       state.logBytes += storedBytes(value)
-    })
-    if (state.cleanedTo < this.#log.first) await this.#dropTrimmed()
+    }
+    for (let from = checkpoint ?? this.#log.first; ; ) {
+      const gap = await this.#scanToGap(from, this.#next, visit)
+      if (gap === undefined) return lost
+      if (isRestoring) return undefined
+      lost.push(gap)
+      from = gap[1]
+      state.skip(from)
+    }
   }
 
   /** For a read-only store: applies the entries that the writer has appended below `next`. If this rejects, open a new store. */
   async follow(next: number): Promise<void> {
-    await this.#scan(this.#next, next, (value, offset) => {
+    const gap = await this.#scanToGap(this.#next, next, (value, offset) => {
       const entry = decodeEntry(value, offset)
       if (entry !== undefined && isChange(entry)) this.state.apply(entry, offset)
     })
+    if (gap !== undefined) throw lostRangeError(SCHEDULE_TOPIC, gap)
     this.#next = next
   }
 
-  /** Drops pending items that are no longer in the log, so that they do not block the rest. A rescue from an incomplete replica can lose items. */
-  async #dropTrimmed(): Promise<void> {
+  /** Reads the whole log after a loss, to correct the sizes. Drops the pending items that it no longer has, so that they do not block the rest. */
+  async #recount(): Promise<void> {
     const { state } = this
-    const { first } = this.#log
-    const count = state.dropBelow(first)
+    const first = Math.max(this.#log.first, state.cleanedTo)
+    const byCreation = this.#byCreation()
+    const intact = new Set<number>()
     state.logBytes = 0
-    await this.#scan(first, this.#next, (value) => {
+    for (const pending of state.targets.values()) pending.bytes = 0
+    await this.#scan(first, this.#next, (value, offset) => {
       state.logBytes += storedBytes(value)
+      if (!isItem(value)) return
+      const item = decodeItem(value)
+      const id = item.id ?? offset
+      const pending = byCreation.get(item.createdMs)?.find(({ due }) => due.get(id) !== undefined)
+      if (pending === undefined) return
+      // Any copy will do, even if its entry is lost.
+      if (id !== offset) pending.offsets.set(id, offset)
+      if (!intact.has(id)) pending.bytes += itemBytes(item)
+      intact.add(id)
     })
-    if (count === 0) return
-    const message = `${SCHEDULE_TOPIC} has lost its last records, and with them ${count} pending ones that were scheduled earlier; schedule those again`
-    this.#port.onFailed('reading the scheduled records', new WalrusError('SEGMENT_CORRUPT', message, { offset: first }))
+    for (const [topic, count] of state.dropLost(first, intact)) {
+      this.#hasLost = true
+      this.#reportDropped(topic, count, first)
+    }
   }
 
-  /** Finds the checkpoint by reading the last entry, which stores its offset. That entry is the last record, unless a write was interrupted. */
-  async #findCheckpoint(): Promise<number | null> {
-    for (let end = this.#next, span = 1; end > this.#log.first; end -= span, span *= 8) {
+  #reportDropped(topic: string, count: number, offset: number): void {
+    const message = `${SCHEDULE_TOPIC} has lost ${count} pending records of topic ${topic}; schedule those again`
+    this.#port.onFailed(READING, new WalrusError('SEGMENT_CORRUPT', message, { offset }))
+  }
+
+  #itemsIn([from, to]: LostRange): [pending: TopicSchedule, ids: number[]][] {
+    return [...this.state.targets.values()].flatMap((pending) => {
+      const ids = pending.due.items().ids.filter((id) => pending.offsetOf(id)! >= from && pending.offsetOf(id)! < to)
+      return ids.length === 0 ? [] : [[pending, [...ids]]]
+    })
+  }
+
+  /** Cancels and reports the pending items in a gap that a read has found. */
+  async dropLost(range: LostRange): Promise<void> {
+    const writes = this.#itemsIn(range).map(([{ target }, cancels]) => {
+      this.#reportDropped(target.topic, cancels.length, range[0])
+      return this.write({ type: 'request', target, client: OWN_CLIENT, request: 0, dueMs: [], cancels, bytes: 0 })
+    })
+    await Promise.all(writes)
+  }
+
+  #byCreation(): Map<number, TopicSchedule[]> {
+    const byCreation = new Map<number, TopicSchedule[]>()
+    for (const pending of this.state.targets.values())
+      byCreation.set(pending.target.createdMs, [...(byCreation.get(pending.target.createdMs) ?? []), pending])
+    return byCreation
+  }
+
+  /** Finds a checkpoint by reading the last entry in [floor, end), which stores its offset. Normally that is the last record. */
+  async #findCheckpoint(floor: number, end: number): Promise<number | null> {
+    for (let span = 1; end > floor; end -= span, span *= 8) {
       let checkpoint: number | null | undefined
-      await this.#scan(Math.max(end - span, this.#log.first), end, (value, offset) => {
+      await this.#scan(Math.max(end - span, floor), end, (value, offset) => {
         const entry = decodeEntry(value, offset)
         if (entry !== undefined) checkpoint = entry.checkpoint
       })
@@ -168,9 +251,42 @@ export class ScheduleStore {
     return null
   }
 
+  /** Visits the values around the gaps. */
   async #scan(from: number, end: number, visit: (value: Uint8Array, offset: number) => void): Promise<void> {
-    for (let next = from; next < end; )
-      next = visitValues(SCHEDULE_TOPIC, await this.#log.read(next, STEP_BYTES, true), next, end, visit)
+    for (let next = from; next < end; ) next = (await this.#scanToGap(next, end, visit))?.[1] ?? end
+  }
+
+  /** Stops at the first gap, and resolves to it. Trimmed records that are unreadable count as a gap. */
+  async #scanToGap(
+    from: number,
+    end: number,
+    visit: (value: Uint8Array, offset: number) => void,
+  ): Promise<LostRange | undefined> {
+    const { first } = this.#log
+    for (let next = from; next < end; ) {
+      try {
+        next = visitValues(SCHEDULE_TOPIC, await this.#log.read(next, STEP_BYTES, true), next, end, visit)
+      } catch (error) {
+        const gap = lostRangeOf(error)
+        if (gap !== undefined) return gap
+        if (next < first && isDamage(error)) return [next, first]
+        throw error
+      }
+    }
+    return undefined
+  }
+
+  /** Rejects with `DISK_FULL` if new items of this size would leave too little space for cancellations, checkpoints and copies. */
+  async requireRoom(bytes: number): Promise<void> {
+    if (this.state.logBytes + this.#unwrittenBytes + bytes < (this.#port.sooner?.(KEPT_BYTES_MIN) ?? KEPT_BYTES_MIN))
+      return
+    const freeBytes = (await this.#port.freeBytes?.()) ?? Number.POSITIVE_INFINITY
+    const { logBytes, checkpointBytes } = this.state
+    const addedBytes = this.#unwrittenBytes + bytes
+    this.#isDiskFull = freeBytes - addedBytes < reserveBytes(logBytes + addedBytes) + 2 * checkpointBytes
+    if (!this.#isDiskFull) return
+    this.maintain()
+    throw noRoomError(SCHEDULE_TOPIC, 'cancel scheduled records')
   }
 
   /** Resolves when the change is durable and applied to `state`. `items` are the items that it adds or moves. */
@@ -182,6 +298,7 @@ export class ScheduleStore {
     }
     this.#gathering.writes.push({ change, items })
     this.#gathering.bytes += bytes
+    this.#unwrittenBytes += bytes
     return this.#gathering.written
   }
 
@@ -195,6 +312,7 @@ export class ScheduleStore {
       return at
     })
     await this.#append(values)
+    this.#unwrittenBytes -= group.bytes
     for (const [index, { change }] of group.writes.entries()) this.state.apply(change, offsets[index])
     this.maintain()
   }
@@ -274,8 +392,11 @@ export class ScheduleStore {
   #nextTask(): 'checkpoint' | 'clean' | undefined {
     if (this.#ended !== undefined) return undefined
     const { logBytes, pendingBytes, checkpointBytes, cleanedTo } = this.state
+    if (this.#hasLost && !this.state.hasUnchecked) return 'checkpoint'
     if (this.#tailBytes > Math.max(2 * checkpointBytes, this.#slackBytes)) return 'checkpoint'
-    if (this.#isTrimBlocked || logBytes <= 2 * pendingBytes + 4 * checkpointBytes + this.#slackBytes) return undefined
+    const growth = this.#isDiskFull ? GROWTH_ON_FULL_DISK : GROWTH
+    if (this.#isTrimBlocked || logBytes <= growth * pendingBytes + 4 * checkpointBytes + this.#slackBytes)
+      return undefined
     return cleanedTo < (this.#checkpoint ?? 0) ? 'clean' : 'checkpoint'
   }
 
@@ -298,6 +419,7 @@ export class ScheduleStore {
     this.#checkpointBytes = this.state.logBytes - logBytes
     this.#tailBytes = 0
     this.#isTrimBlocked = false
+    this.#hasLost = false
   }
 
   /** Copies the pending items among the log's first records to its end, and trims those records. */
@@ -307,15 +429,15 @@ export class ScheduleStore {
       await this.#copyFrom(from)
     } catch (error) {
       if (!isDamage(error)) throw error
+      const gap = lostRangeOf(error)
+      if (gap !== undefined) await this.dropLost(gap)
       await this.#skipDamage(from, error as Error)
     }
   }
 
   async #copyFrom(from: number): Promise<void> {
     const batches = await this.#log.read(from, STEP_BYTES, true)
-    const byCreation = new Map<number, TopicSchedule[]>()
-    for (const pending of this.state.targets.values())
-      byCreation.set(pending.target.createdMs, [...(byCreation.get(pending.target.createdMs) ?? []), pending])
+    const byCreation = this.#byCreation()
     const moves = new Map<TopicSchedule, { ids: number[]; copies: Uint8Array[] }>()
     let bytes = 0
     const cleanedTo = visitValues(SCHEDULE_TOPIC, batches, from, this.#checkpoint!, (value, offset) => {

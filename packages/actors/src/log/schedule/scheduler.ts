@@ -8,7 +8,7 @@ import type {
   SchedulerPort,
   ScheduleTarget,
 } from '../common/schedule.js'
-import { SCHEDULE_REMEDY } from '../common/schedule.js'
+import { recordPartBytes, SCHEDULE_REMEDY } from '../common/schedule.js'
 import { RETRY_MS_MIN, ScheduleDelivery } from './delivery.js'
 import { listPending } from './pending-records.js'
 import { checkRequest, RequestPlan } from './request-plan.js'
@@ -67,8 +67,11 @@ export class Scheduler {
     checkRequest(config, given, this.#port.clock.dateMs())
     const opening = this.#open()
     const store = await opening
+    const isNew = request > (store.state.receipts.get(key)?.request ?? -1)
+    if (isNew && given.items.length > 0)
+      await store.requireRoom(given.items.reduce((bytes, item) => bytes + recordPartBytes(item), 0))
     if (this.#store !== opening) throw new WalrusError('ASK_TIMEOUT', 'the scheduler is restarting; retry')
-    if (request > (store.state.receipts.get(key)?.request ?? -1)) {
+    if (isNew) {
       const dateMs = this.#port.clock.dateMs()
       if (!store.state.hasRoomFor(key, dateMs))
         throw new WalrusError(

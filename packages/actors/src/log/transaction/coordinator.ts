@@ -77,7 +77,8 @@ export class TransactionCoordinator {
       onGroup: (group) => this.#noteGroup(group),
       settle: (group) => this.settle(group),
     })
-    this.#wasUsed = log.table.has(groupDataKey('', 'transaction'))
+    // A repair may have skipped the entry that each ledger writes first.
+    this.#wasUsed = log.table.has(groupDataKey('', 'transaction')) || !storedNames(log.table).next().done
     if (!this.#wasUsed) return
     for (const [name, { plan }] of storedNames(log.table)) {
       if (plan?.group !== undefined) this.#groups.add(plan.group)
@@ -182,6 +183,7 @@ export class TransactionCoordinator {
     if (batches.length === 0) return
     await checkTargets(port, batches)
     await ledger.openTargets(batches)
+    if (port.freeBytes !== undefined) await ledger.requireDiskRoom(batches)
     ledger.stage(name, batches, { token: ledger.newToken() })
     if (port.refresh === undefined) return
     // This runs beside the staging topic's sync, so it adds no latency.

@@ -21,17 +21,20 @@ import {
   type Pool,
   type PoolGauge,
   pushAll,
+  STAGING_TOPIC,
   type Timer,
   TRANSACTION_REPEAT_MS_MAX,
   WalrusError,
 } from '@walrus-log/core'
 import {
+  encodedBytes,
   type ProducerEpoch,
   type StagingLog,
   type TargetedRecords,
   type TransactionPort,
   targetText,
 } from '../common/transactions.js'
+import { type LostRange, lostRangeError, spanOf } from '../common/visit-values.js'
 import { type DecidedBatch, TransactionApplier } from './applier.js'
 import { Staging, type StagingHeader, type StagingItem } from './staging.js'
 
@@ -48,6 +51,8 @@ const NATIVE_EXPIRY_MS = 2 * TRANSACTION_REPEAT_MS_MAX
 const KAFKA_EXPIRY_MS = 7 * 86_400_000
 /** How often idle names are expired, and the staging topic is trimmed. */
 const SWEEP_MS = 60_000
+/** Equals no `StagingLog.lossId`, so a producer whose entry has it is fenced at its next request. */
+const LOSS_ID_AFTER_GAP = -1
 
 /** Precedes a transactional id in its name. */
 export const KAFKA_PREFIX = 'kafka:'
@@ -218,21 +223,35 @@ export class Ledger {
   }
 
   async #recover(): Promise<void> {
-    const items = await this.#staging.recover(({ name, token }) => {
+    const { items, lost } = await this.#staging.recover(({ name, token }) => {
       const { plan, kafka } = this.find(name)?.stored ?? {}
       return token === plan?.token || token === kafka?.token
     })
+    if (lost.length > 0) await this.#acceptLoss(spanOf(lost))
     const dues: DecidedBatch[] = []
     for (const item of items) {
       const name = this.find(item.header.name)!
       const { plan } = name.stored!
       item.isCommitted = item.header.token === plan?.token
-      if (plan === undefined || !item.isCommitted) name.open.add(item)
-      else if (item.partsLeft === 0) this.#staging.release(item)
+      if (item.isCommitted ? item.partsLeft === 0 : lost.length > 0) this.#staging.release(item)
+      else if (plan === undefined || !item.isCommitted) name.open.add(item)
       else pushAll(dues, this.#duesOf(name, plan, item, { isDurable: true }))
     }
     for (const due of dues.sort((one, other) => one.sequence - other.sequence)) this.#applier(due.part).add(due)
     for (const applier of this.#appliers.values()) applier.wake()
+    if (lost.length > 0) this.#staging.trim()
+  }
+
+  /** Aborts Kafka's open transactions, any of which may have lost a value. That must be durable before a trim hides the gap. */
+  async #acceptLoss(range: LostRange): Promise<void> {
+    const effect =
+      "committed records among them that were not appended yet are lost, and Kafka's open transactions are aborted; reset the groups that wrote them if you need them again"
+    this.#options.port.onFailed('recovering transactions', lostRangeError(STAGING_TOPIC, range, effect))
+    const aborts = Array.from(this.kafkaNames, (name) => {
+      const kafka = { ...name.stored!.kafka!, token: this.newToken(), lossId: LOSS_ID_AFTER_GAP }
+      return this.abort(name, { kafka })
+    })
+    await Promise.all(aborts)
   }
 
   #duesOf(
@@ -315,6 +334,11 @@ export class Ledger {
     if (neededBatches < (open.items.length < SMALL_ITEMS_MAX ? 1 : 0.9) * this.#limits.batches) return
     const message = `transactions have ${neededBatches} batches that are not appended yet; retry when some have ended`
     throw new WalrusError('RESOURCE_EXHAUSTED', message)
+  }
+
+  /** Call before `stage`. See `Staging.requireRoom`. */
+  requireDiskRoom(batches: readonly TargetedRecords[]): Promise<void> {
+    return this.#staging.requireRoom(encodedBytes(batches))
   }
 
   /**

@@ -17,6 +17,7 @@ import {
   WalrusError,
   writeRecordHeader,
 } from '@walrus-log/core'
+import { KEPT_BYTES_MIN, noRoomError, reserveBytes } from '../common/disk-room.js'
 import {
   type EncodedRecords,
   type KafkaOffsets,
@@ -24,7 +25,7 @@ import {
   type TransactionPort,
   targetText,
 } from '../common/transactions.js'
-import { visitValues } from '../common/visit-values.js'
+import { type LostRange, lostRangeOf, visitValues } from '../common/visit-values.js'
 
 const VERSION = 1
 /** A value begins with its version and the length of its header. */
@@ -107,7 +108,10 @@ export class Staging {
   #next: number
   #trimmedTo: number
   #cachedBytes = 0
+  /** The size of the values that were added, and of those that were released, since the last trim. */
   #untrimmedBytes = 0
+  #releasedBytes = 0
+  #unwrittenBytes = 0
   #neededBytes = 0
   #neededBatches = 0
   #positionNext = 0
@@ -132,11 +136,18 @@ export class Staging {
     for (const { header } of this.#needed.values()) yield [header.name, batchCountOf(header)]
   }
 
-  /** Reads the log, and returns the items for which `isNeeded` holds. */
-  async recover(isNeeded: (header: StagingHeader) => boolean): Promise<StagingItem[]> {
+  /** Reads the log, and returns the items for which `isNeeded` holds, and the gaps. */
+  async recover(isNeeded: (header: StagingHeader) => boolean): Promise<{ items: StagingItem[]; lost: LostRange[] }> {
+    const lost: LostRange[] = []
     const found = new Map<string, StagingItem>()
     for (let from = this.#log.first; from < this.#next; ) {
-      const batches = await this.#log.read(from, READ_CHUNK_BYTES)
+      const batches = await this.#log.read(from, READ_CHUNK_BYTES).catch((error) => {
+        const range = lostRangeOf(error)
+        if (range === undefined) throw error
+        lost.push(range)
+        from = range[1]
+      })
+      if (batches === undefined) continue
       from = visitValues(STAGING_TOPIC, batches, from, this.#next, (value, offset) => {
         const header = headerOf(value, offset)
         const copy = this.#newCopy(offset, value.length)
@@ -149,7 +160,7 @@ export class Staging {
         found.set(key, this.#newItem(header, value.length, copy))
       })
     }
-    return [...found.values()]
+    return { items: [...found.values()], lost }
   }
 
   #newCopy(offset: number, bytes: number): Copy {
@@ -174,6 +185,16 @@ export class Staging {
     if (item.value !== undefined) this.#cachedBytes -= item.bytes
   }
 
+  /** Rejects with `DISK_FULL` if a value of this size would leave too little space to end the transactions, and to append them. */
+  async requireRoom(bytes: number): Promise<void> {
+    if (this.#neededBytes + bytes < this.#sooner(KEPT_BYTES_MIN) && this.#untrimmedBytes < this.#sooner(TRIM_BYTES))
+      return
+    const freeBytes = (await this.#port.freeBytes?.()) ?? Number.POSITIVE_INFINITY
+    if (freeBytes - this.#unwrittenBytes - bytes >= reserveBytes(this.#keptBytes + bytes)) return
+    this.trim()
+    throw noRoomError(STAGING_TOPIC, 'wait until the other transactions have ended or timed out')
+  }
+
   /** `durable` never rejects. Throws `INVALID_ARGUMENT` for malformed records, which their partition would refuse after the commit. */
   add(header: StagingHeader, bodies: readonly Uint8Array[]): { item: StagingItem; durable: Promise<void> } {
     const { batch, value } = encode(header, bodies)
@@ -187,6 +208,7 @@ export class Staging {
 
   #append(copy: Copy, batch: EncodedRecords): Promise<void> {
     const durable = new Promise<void>((resolve) => this.#unwritten.push({ copy, batch, resolve }))
+    this.#unwrittenBytes += batch.records.length
     if (!this.#isWriting) this.#write().catch(this.#onFailed)
     return durable
   }
@@ -202,7 +224,8 @@ export class Staging {
       const batches = round.map(({ batch }) => batch)
       const offsets = await this.#log.append(batches, this.#sequence)
       this.#sequence += count
-      for (const [index, { copy, resolve }] of round.entries()) {
+      for (const [index, { copy, batch, resolve }] of round.entries()) {
+        this.#unwrittenBytes -= batch.records.length
         copy.offset = offsets[index]
         this.#next = copy.offset + 1
         resolve()
@@ -247,7 +270,9 @@ export class Staging {
     item.value = undefined
     if (this.#lastRead?.item === item) this.#lastRead = undefined
     if (this.#needed.size === 0) this.#trimWhenIdle()
-    if (this.#untrimmedBytes >= this.#sooner(TRIM_BYTES)) this.trim()
+    this.#releasedBytes += item.bytes
+    // A backlog must free its space while it is applied, although nothing is added.
+    if (this.#untrimmedBytes >= this.#sooner(TRIM_BYTES) || this.#releasedBytes >= TRIM_BYTES) this.trim()
   }
 
   #trimWhenIdle(): void {
@@ -277,8 +302,12 @@ export class Staging {
 
   /** Whether the oldest value keeps so many obsolete ones that copying the needed values writes less than it frees. */
   get #isSparse(): boolean {
-    const keptBytes = this.#positionNext - (this.#needed.keys().next().value?.position ?? this.#positionNext)
-    return keptBytes >= 2 * this.#neededBytes + this.#sooner(TRIM_BYTES)
+    return this.#keptBytes >= 2 * this.#neededBytes + this.#sooner(TRIM_BYTES)
+  }
+
+  /** The size of the log from the oldest needed value on. */
+  get #keptBytes(): number {
+    return this.#positionNext - (this.#needed.keys().next().value?.position ?? this.#positionNext)
   }
 
   /**
@@ -344,6 +373,7 @@ export class Staging {
 
   #trimBefore(before: number): void {
     this.#untrimmedBytes = 0
+    this.#releasedBytes = 0
     this.#log.trim(before).then(
       () => {
         this.#trimmedTo = Math.max(this.#trimmedTo, before)

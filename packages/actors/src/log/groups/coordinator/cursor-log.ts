@@ -10,20 +10,28 @@ import {
   inOrder,
   isInternalTopic,
   liveCursorCopies,
+  processWarning,
   SCHEDULE_TOPIC,
   WalrusError,
 } from '@walrus-log/core'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
+import type { CursorsReply } from '../../pool/store-calls.js'
 import { highWatermark } from '../../read/reader.js'
 import { CursorWriter } from '../cursor-writer.js'
 
 export { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST }
 
+/** `offsets` says which ones, in words. */
+export function warnOfLostCursors(offsets: string): void {
+  const message = `${CURSOR_TOPIC} has lost offsets ${offsets} to damage; groups continue from their last intact commits, so they may repeat records, and stages their output; check them with 'walrus group list'`
+  processWarning(message, 'WALRUS_CURSORS_LOST')
+}
+
 /** File operations that the host runs on threads that may block. */
 export interface CursorFiles {
-  readCursors(directory: string, from: number | undefined, end: number): Promise<CursorEntry[]>
+  readCursors(directory: string, from: number | undefined, end: number): Promise<CursorsReply>
   trimCursors(place: PartitionPlace, before: number): Promise<void>
 }
 
@@ -56,8 +64,13 @@ export class CursorLog {
     const [partition] = this.place.partitions
     const end = highWatermark(this.#client, partition)
     if (end === (this.#readTo ?? 0)) return
-    for (const entry of await this.#files.readCursors(partition.directory, this.#readTo, end)) {
-      this.table.maybeTake(entry)
+    const { entries, gaps } = await this.#files.readCursors(partition.directory, this.#readTo, end)
+    for (const entry of entries) this.table.maybeTake(entry)
+    const lost = gaps.filter(({ to }) => to > readFirstOffset(this.#client.memory, partition.slot))
+    if (lost.length > 0) {
+      warnOfLostCursors(`${lost[0].from} to ${lost.at(-1)!.to - 1}`)
+      // A compaction trims the gaps, so that later opens do not report them again.
+      this.compactAt = 0
     }
     this.#readTo = Math.max(this.#readTo ?? 0, end)
   }

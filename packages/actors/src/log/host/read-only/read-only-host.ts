@@ -2,7 +2,6 @@ import { existsSync, promises as files } from 'node:fs'
 import path from 'node:path'
 import {
   acceptsPartitions,
-  type CursorEntry,
   type GroupAnswer,
   type History,
   historyOf,
@@ -36,6 +35,7 @@ import type { OpenStore } from '../../common/store.js'
 import { CURSOR_TOPIC, requireNotReserved } from '../../groups/coordinator/cursor-log.js'
 import { ReadOnlyGroups } from '../../groups/coordinator/read-only-groups.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
+import type { CursorsReply } from '../../pool/store-calls.js'
 import type { AheadRequest, FillReply, FillRequest } from '../../pool/tasks.js'
 import type { FollowedSchedule } from '../../schedule/pending-records.js'
 import type { LogHost } from '../log-host.js'
@@ -290,9 +290,10 @@ export class ReadOnlyHost implements LogHost {
     const place = this.#topics.get(SCHEDULE_TOPIC) ?? (await this.#openIfExists(SCHEDULE_TOPIC))
     if (place === undefined) return undefined
     if (this.#schedule?.place.partitions !== place.partitions) {
-      const [{ slot, directory }] = place.partitions
-      const shared = new SharedPartition(this.memory, slot)
-      const read = partitionReader(this.#pool, shared, directory)
+      const [partition] = place.partitions
+      const shared = new SharedPartition(this.memory, partition.slot)
+      // With `skip`, records that the writer has just trimmed would count as lost.
+      const read = partitionReader(this.#pool, shared, SCHEDULE_TOPIC, { ...partition, skip: false })
       const followed = new FollowedSchedule(async (hasFailed) => {
         if (hasFailed) await this.recheck(SCHEDULE_TOPIC)
         return { first: shared.firstOffset, next: shared.durableOffset, read }
@@ -360,9 +361,9 @@ export class ReadOnlyHost implements LogHost {
     }
   }
 
-  async readCursors(directory: string, from: number | undefined, end: number): Promise<CursorEntry[]> {
+  async readCursors(directory: string, from: number | undefined, end: number): Promise<CursorsReply> {
     await this.#follower.refresh()
-    return this.#pool.store.readCursors(directory, from, end)
+    return this.#pool.store.readCursors(directory, from, end, this.#options.recovery === 'skip')
   }
 
   async queue(request: RelayedRequest): Promise<unknown> {

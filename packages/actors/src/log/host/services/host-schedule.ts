@@ -33,7 +33,7 @@ import {
 import { SharedPartition } from '../../common/shared-partition.js'
 import type { Scheduler } from '../../schedule/scheduler.js'
 import { EncodedHeaders } from '../../values/codec.js'
-import { type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
+import { freeBytesOf, type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
 
 /** The maximum number of writers. Each needs a lane, and the default `laneBytesMax` allows about 5,000 lanes. */
 const WRITERS_MAX = 1024
@@ -118,6 +118,7 @@ export class HostSchedule {
       configOf: (target) => targetConfig(this.#options, target),
       openWriter: (target, partition, producerId) => this.#openWriter(target, partition, producerId),
       writersMax: WRITERS_MAX,
+      freeBytes: () => freeBytesOf(this.#options),
       pools: poolsOf(this.#options.client.memory),
       onFailed: (what, error) => this.#warn(what, error),
     }).catch((error) => {
@@ -131,14 +132,17 @@ export class HostSchedule {
   async #openLog(): Promise<ScheduleLog> {
     const { client, pool, open, trim } = this.#options
     const place = await open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)
-    const [{ slot, directory }] = place.partitions
+    const [partition] = place.partitions
+    const { slot, directory } = partition
     const shared = new SharedPartition(client.memory, slot)
+    const gaps = await pool.store.recordedGaps(directory)
     // Keep this producer out of the client's list, because the client closes its producers while schedule requests may still be pending.
     const producer: OwnProducer<Uint8Array> = new Producer<Uint8Array>(client, place, { partition: 0 }, () => {})
     return {
       first: shared.firstOffset,
       next: shared.durableOffset,
       history: this.#options.historyOf(place),
+      gaps,
       async append(batches) {
         const results = await Promise.allSettled(batches.map((values) => producer.appendBatch(values)))
         const failure = results.find((result) => result.status === 'rejected')
@@ -149,7 +153,7 @@ export class HostSchedule {
         const message = `the request may or may not have been stored (${failure!.reason.message})`
         throw new WalrusError('UNKNOWN_OUTCOME', message, { cause: failure!.reason })
       },
-      read: partitionReader(pool, shared, directory),
+      read: partitionReader(pool, shared, SCHEDULE_TOPIC, partition),
       trim: async (before) => void (await trim(slot, before)),
       close: () => producer.close().catch(() => {}),
     }

@@ -1,5 +1,6 @@
 // What the scheduler and the transaction coordinator use of a single-host log.
 
+import { statfs } from 'node:fs/promises'
 import {
   type History,
   isInternalTopic,
@@ -11,10 +12,11 @@ import {
 } from '@walrus-log/core'
 import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
-import type { TopicPlace } from '../../client/place.js'
+import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { deletedTopicError } from '../../common/errors.js'
 import type { ScheduleLog, ScheduleTarget } from '../../common/schedule.js'
 import type { SharedPartition } from '../../common/shared-partition.js'
+import { lostRangeError } from '../../common/visit-values.js'
 import type { ReaderPool } from '../../pool/reader-pool.js'
 
 export interface HostServices {
@@ -53,6 +55,13 @@ export function warner(code: string, { onFailed }: HostServices): (what: string,
   }
 }
 
+/** Resolves to infinity if the file system does not tell. */
+export const freeBytesOf = ({ directory }: HostServices): Promise<number> =>
+  statfs(directory).then(
+    ({ blocks, bavail, bsize }) => (blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize),
+    () => Number.POSITIVE_INFINITY,
+  )
+
 /** Returns undefined if the topic is deleted or internal. */
 export async function targetConfig(
   { placeOf, pool }: HostServices,
@@ -73,8 +82,13 @@ export function openTarget({ pool, open }: HostServices, target: ScheduleTarget)
   })
 }
 
-/** Reads the acknowledged batches of an internal topic's partition. */
-export function partitionReader(pool: ReaderPool, shared: SharedPartition, directory: string): ScheduleLog['read'] {
+/** Reads the acknowledged batches of an internal topic's partition. A read that begins in a gap rejects with `lostRangeError`. */
+export function partitionReader(
+  pool: ReaderPool,
+  shared: SharedPartition,
+  topic: string,
+  { directory, skip }: PartitionPlace,
+): ScheduleLog['read'] {
   let known: ReadPosition[] = []
   /** Reused by all scans, so that replaying the schedule at a restart does not allocate a buffer for each read. */
   let window: SharedArrayBuffer | undefined
@@ -84,12 +98,13 @@ export function partitionReader(pool: ReaderPool, shared: SharedPartition, direc
     const end = { ...shared.durable }
     if (known[0]?.baseOffset !== end.baseOffset) known = []
     const near = known.findLast(({ offset }) => offset <= from)
-    const request = { directory, from, bytesMax, into, end, near }
-    const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
+    const request = { directory, from, bytesMax, into, end, near, skip }
+    const { batches, positions, gap } = await pool.store.readBatches(request).catch((error) => {
       // Retry without the `near` hint, because the search that started there may have hit an unrelated corrupt batch.
       if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       return pool.store.readBatches({ ...request, near: undefined })
     })
+    if (gap !== undefined) throw lostRangeError(topic, [gap.from, gap.to])
     for (const found of positions) {
       const isNew = found.position >= (known.at(-1)?.position ?? 0) + POSITION_INTERVAL_BYTES
       if (isNew && found.baseOffset === (known[0] ?? end).baseOffset) known.push(found)

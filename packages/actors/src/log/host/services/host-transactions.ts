@@ -20,7 +20,7 @@ import type {
 import { decodeRefusal } from '../../lanes/outcome.js'
 import { attributesOf, producerNameOf } from '../../transaction/closed-batches.js'
 import { TransactionCoordinator, type TransactionCoordinatorOptions } from '../../transaction/coordinator.js'
-import { type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
+import { freeBytesOf, type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
 
 /** A lane that has been idle for this long is closed, so that the application can use it. */
 const IDLE_MS = 10_000
@@ -67,6 +67,7 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
     clock: { ...thisClock, nowMs: thisMachine.nowMs, randomBytes },
     hasRemoteClients: host.hasRemoteClients,
     pools: poolsOf(memory),
+    freeBytes: () => freeBytesOf(host),
     openStaging: () => openStaging(host, writers),
     async allowCopies() {
       await host.open(STAGING_TOPIC, { ...STAGING_TOPIC_REQUEST, features: ['copied-transactions'] })
@@ -84,7 +85,8 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
 
 async function openStaging(host: HostServices, writers: Writers): Promise<StagingLog> {
   const place = await host.open(STAGING_TOPIC, STAGING_TOPIC_REQUEST)
-  const [{ slot, directory }] = place.partitions
+  const [partition] = place.partitions
+  const { slot } = partition
   const writer = await writers.open(place, 0)
   const shared = new SharedPartition(host.client.memory, slot)
   return {
@@ -92,7 +94,7 @@ async function openStaging(host: HostServices, writers: Writers): Promise<Stagin
     first: shared.firstOffset,
     next: shared.durableOffset,
     lossId: host.historyOf(place).findLast(isDivergence)?.id ?? 0,
-    read: partitionReader(host.pool, shared, directory),
+    read: partitionReader(host.pool, shared, STAGING_TOPIC, partition),
     trim: (before) => host.trim(slot, before),
   }
 }

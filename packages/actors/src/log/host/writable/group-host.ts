@@ -1,6 +1,8 @@
 import { isWalrusError } from '@walrus-log/core'
 import { loadLater } from '../../../runtime/load-part.js'
-import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST } from '../../groups/coordinator/cursor-log.js'
+import type { TopicPlace } from '../../client/place.js'
+import { SharedPartition } from '../../common/shared-partition.js'
+import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, warnOfLostCursors } from '../../groups/coordinator/cursor-log.js'
 import type { GroupHost } from '../../groups/coordinator/group-service.js'
 import type { HostServices } from '../services/host-services.js'
 import type { HostFiles } from './host-files.js'
@@ -9,21 +11,30 @@ import type { OpenTopics } from './open-topics.js'
 /** Gives the group coordinator its cursor log, and loads the transaction coordinator for it. */
 export function groupHostOf(files: HostFiles, topics: OpenTopics, services: HostServices): GroupHost {
   const { options, pool, partitions, store } = files
+  /** The cursor log has no epochs, but a repair that truncates it leaves a note in its history. */
+  const reportTruncation = async (place: TopicPlace): Promise<TopicPlace> => {
+    const history = await pool.store.loadHistory(CURSOR_TOPIC)
+    if (history.loss !== 'damage') return place
+    warnOfLostCursors(`${new SharedPartition(files.memory, place.partitions[0].slot).durableOffset} and later`)
+    // After a failure, the next open warns again.
+    await pool.store.saveHistory(CURSOR_TOPIC, { ...history, loss: undefined }).catch(() => {})
+    return place
+  }
   return {
     fileSystem: options.fileSystem,
     change: (topic, action) => topics.change(topic, action),
     topics: () => topics.list(),
     placeOf: (topic) => topics.placeOf(topic),
-    readCursors: (directory, from, end) => pool.store.readCursors(directory, from, end),
+    readCursors: (directory, from, end) => pool.store.readCursors(directory, from, end, options.recovery === 'skip'),
     async openCursorTopic(isWanted) {
-      if (isWanted) return topics.open(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)
+      if (isWanted) return topics.open(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST).then(reportTruncation)
       try {
         await pool.store.topic(CURSOR_TOPIC)
       } catch (error) {
         if (isWalrusError(error) && error.code === 'UNKNOWN_TOPIC') return undefined
         throw error
       }
-      return topics.open(CURSOR_TOPIC, {})
+      return topics.open(CURSOR_TOPIC, {}).then(reportTruncation)
     },
     async trimCursors(place, before) {
       const offsetFirst = await pool.store.cursorsFirstOffset(place.directory, before)
