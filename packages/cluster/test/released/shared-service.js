@@ -1,6 +1,7 @@
 // A process of either build that uses every part of a shared log, and reports to `shared.test.ts`. It exits with 1 if a call fails.
 
 import assert from 'node:assert/strict'
+import { startMixedJobs } from './mixed-jobs.js'
 
 const [entry, directory, name] = process.argv.slice(2)
 /** @type {typeof import('@walrus-log/actors')} */
@@ -39,14 +40,21 @@ const consuming = Promise.all([
   consumers[1].each(({ value }) => new Promise((resolve) => process.send?.({ mail: value }, resolve))),
 ])
 
+const jobs = await startMixedJobs(walrus, name)
+
 let isFinished = false
 process.on('message', async (step) => {
   isFinished = true
   if (step !== 'close') return
-  await Promise.all([...consumers.map((consumer) => consumer.close()), consuming])
+  await Promise.all([...consumers.map((consumer) => consumer.close()), consuming, jobs.close()])
   await walrus.close()
   process.off('disconnect', orphaned).disconnect?.()
 })
+
+async function useQueues() {
+  for (let round = 0; !isFinished; round++) report({ workers: await jobs.round(round), jobRounds: round + 1 })
+}
+const usingQueues = useQueues()
 
 for (let round = 0; !isFinished; round++) {
   const value = `${name} ${round}`
@@ -62,4 +70,5 @@ for (let round = 0; !isFinished; round++) {
   assert.equal(await ask.with({ timeoutMs: 120_000 }).add(), 2 * (1 + Math.floor(round / KEYS)))
   report({ rounds: round + 1 })
 }
+await usingQueues
 report({ isFinished })

@@ -14,6 +14,7 @@ import { Load } from '../nodes/load.js'
 import { NodeProcesses, type StartNodeOptions, until } from '../nodes/node-processes.js'
 import { reservePort } from '../support/ports.js'
 import { TextConnection } from '../support/text-connection.js'
+import { expectMixedJobs, startMixedJobs } from './mixed-jobs.js'
 import { Steps } from './steps.js'
 
 // Runs real nodes and clients of two builds together. `npm run test:deep` and `npm run faults -- --upgrades N` build the last release and
@@ -324,6 +325,43 @@ async function startJobs(walrus: Walrus, name: string): Promise<Workload> {
   }
 }
 
+/** Applications of both builds that share queues. Each must have its jobs run by the other's worker too. */
+async function startQueues(clients: Record<string, Walrus>): Promise<Workload> {
+  let isOver = false
+  const applications = await Promise.all(
+    Object.entries(clients).map(async ([name, walrus]) => {
+      return { name, jobs: await startMixedJobs(walrus, name), rounds: 0, workers: new Set<string>() }
+    }),
+  )
+  const running = Promise.all(
+    applications.map(async (application) => {
+      for (; !isOver; application.rounds++, await sleep(DELAY_MS))
+        for (const worker of await application.jobs.round(application.rounds)) application.workers.add(worker)
+    }),
+  )
+  return {
+    name: 'the queues',
+    more() {
+      const progress = applications.map((application) => {
+        const { name, rounds, workers } = application
+        workers.clear()
+        const hasProgressed = async () => application.rounds >= rounds + 2 && workers.size === applications.length
+        return until(`all workers run jobs of ${name}`, hasProgressed)
+      })
+      return Promise.race([running, Promise.all(progress)])
+    },
+    async end() {
+      isOver = true
+      await step('finish the last rounds', running)
+      const total = applications.reduce((sum, { rounds }) => sum + rounds, 0)
+      for (const walrus of Object.values(clients)) {
+        await step('count the jobs', expectMixedJobs(walrus, total))
+        await step('close the client', walrus.close())
+      }
+    },
+  }
+}
+
 /** Three nodes that start with the earlier build. */
 async function startNodes(
   nodes: NodeProcesses,
@@ -463,3 +501,12 @@ upgradeTest(
     for (const { name, end } of workloads) await step(`end ${name}`, end())
   },
 )
+
+upgradeTest('applications of both builds share queues throughout an upgrade and a rollback', async (nodes) => {
+  const { earlier, upgradeAndRollBack } = await startNodes(nodes, () => ({}))
+  const clients = { earlier: await connect(earlier, nodes), present: await connect(present, nodes) }
+  const queues = await step('start the queues', startQueues(clients))
+  await step('progress before the upgrade', queues.more())
+  await upgradeAndRollBack([queues])
+  await step('end the queues', queues.end())
+})
