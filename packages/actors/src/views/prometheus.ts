@@ -56,13 +56,19 @@ class ScrapeSnapshot {
   }
 }
 
+/**
+ * The metrics that prom-client's `AggregatorRegistry` must not add up. Every process of a shared log reports the figures of the whole log, and
+ * a ratio or a flag has no sum. The others describe only the process's own actors.
+ */
+const NOT_SUMMED = /^walrus_(?:(?:log|store|group|queue|pool)_|actor_thread_silent$)/
+
 /** Implements the interface that prom-client reads, without importing prom-client. */
 class PrometheusMetric {
   /** Mutable, because an OpenMetrics registry strips `_total` from a counter's name and appends it to each sample instead. */
   name: string
   readonly help: string
   readonly type: 'gauge' | 'counter' | 'summary'
-  readonly aggregator = 'sum'
+  readonly aggregator: 'sum' | 'max'
   readonly #source: ScrapeSnapshot
   readonly #measured: string
 
@@ -71,6 +77,7 @@ class PrometheusMetric {
     this.#measured = name
     this.help = help
     this.type = isCounter ? 'counter' : isSummary ? 'summary' : 'gauge'
+    this.aggregator = NOT_SUMMED.test(name) ? 'max' : 'sum'
     this.#source = source
   }
 

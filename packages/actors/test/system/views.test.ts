@@ -4,7 +4,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
-import { Gauge, type OpenMetricsContentType, Registry } from 'prom-client'
+import { AggregatorRegistry, Gauge, type OpenMetricsContentType, Registry } from 'prom-client'
 import { describe, expect, test, vi } from 'vitest'
 import { actorMetrics, observeActors } from '#actors/index.js'
 import { measureQueues } from '#actors/log/common/queue-stats.js'
@@ -94,6 +94,30 @@ describe('the metrics of an actor system', () => {
     expect(text).toContain('walrus_queue_workers{queue="mails"} 0\n')
     expect(text).toContain('walrus_queue_paused{queue="mails"} 1')
     expect(Number(/^walrus_queue_waiting_seconds\{queue="mails"\} (.+)$/m.exec(text)![1])).toBeGreaterThanOrEqual(60)
+  })
+
+  test("are added up by AggregatorRegistry only if they describe a process's own actors", async () => {
+    const walrus = await openLog()
+    const queue = await walrus.queue('mails')
+    await queue.add(1)
+    await queue.pause()
+    await (await walrus.spawn<TallyModule>(actorUrl('tally'), { args: { start: 0 } })).ask.total()
+    const registry = new Registry()
+    actorMetrics(walrus, { registry })
+    const own = await registry.getMetricsAsJSON()
+    const ofThree = await AggregatorRegistry.aggregate([own, own, own]).getMetricsAsJSON()
+    const totalOf = (metrics: typeof own, name: string) =>
+      metrics.find((metric) => metric.name === `walrus_${name}`)!.values.reduce((sum, { value }) => sum + value, 0)
+    const factorOf = (name: string) => totalOf(ofThree, name) / totalOf(own, name)
+    for (const name of [
+      'queue_jobs',
+      'queue_paused',
+      'log_records_total',
+      'log_ack_latency_seconds',
+      'pool_used_ratio',
+    ])
+      expect(factorOf(name), name).toBe(1)
+    for (const name of ['actors', 'actor_handled_total']) expect(factorOf(name), name).toBe(3)
   })
 
   test('omit a queue that fails or does not answer, and no other', async () => {
