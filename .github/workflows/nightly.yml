@@ -60,13 +60,15 @@ jobs:
         # Shorter than the job's limit, so that a run that hangs still has its files uploaded.
         timeout-minutes: 120
       # A seed does not replay the timing of real processes, so keep the data and logs that a failed run leaves.
+      # upload-artifact would fail on the sockets of shared logs, which tar leaves out, and on the files that only root can read.
+      - if: failure()
+        run: |
+          find /tmp -maxdepth 1 -name 'walrus-*' ! -name 'walrus-earlier-*' -printf '%P\0' |
+            sudo tar --create --gzip --sparse --ignore-failed-read --file "$RUNNER_TEMP/files.tar.gz" --directory /tmp --null --files-from -
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}-attempt-${{ github.run_attempt }}
-          path: |
-            /tmp/walrus-*
-            !/tmp/walrus-earlier-*
-          include-hidden-files: true
+          path: ${{ runner.temp }}/files.tar.gz
           if-no-files-found: ignore
           retention-days: 14
