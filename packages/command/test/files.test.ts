@@ -158,9 +158,20 @@ const accepted: Accepted[] = [
   {
     name: 'title-row.csv',
     content: 'Sales report 2024\n\nid,name\n1,Tea\n2,Coffee\n',
-    options: { skipLines: 2 },
     values: tea,
-    message: 'columns in line 3',
+    message: 'columns in line 3) skipped lines 1 to 2 above the header ("Sales report 2024")',
+  },
+  {
+    name: 'comment-first.csv',
+    content: '# exported\nid;name\n1;Tea\n2;Coffee\n',
+    values: tea,
+    message: 'skipped line 1',
+  },
+  {
+    name: 'two-comments.csv',
+    content: '# a\n# b, c\nid,name\n1,Tea\n2,Coffee\n',
+    values: tea,
+    message: 'lines 1 to 2',
   },
   { name: 'no-header.csv', content: '1,Tea\n2,Coffee\n', options: { columns: ['id', 'name'] }, values: tea },
   {
@@ -194,7 +205,6 @@ const accepted: Accepted[] = [
     name: 'years-below-title.csv',
     content:
       '\ufeff"Source","Figures",\n\n"Updated","2024-05-01",\n\n"Country","Code","2021","2022","2023",\n"Utopia","UTO","120","130","",\n',
-    options: { skipLines: 4 },
     values: ['{"Country":"Utopia","Code":"UTO","2021":"120","2022":"130","2023":""}'],
     message: 'columns in line 5',
   },
@@ -325,16 +335,6 @@ interface Refused {
 const refused: Refused[] = [
   { name: 'two-headers.csv', content: 'Item,,Values\nid,name,amount\n1,Tea,2\n', message: ['--skip-lines 1'] },
   {
-    name: 'title-row.csv',
-    content: 'Sales report 2024\n\nid,name\n1,Tea\n',
-    message: ['line 3 (id,name)', '--skip-lines 2'],
-  },
-  {
-    name: 'comment-first.csv',
-    content: '# exported 2024-01-01\nid;name\n1;Tea\n',
-    message: ['line 2', '--skip-lines 1'],
-  },
-  {
     name: 'metadata-two-columns.csv',
     content: 'Account,1234\nFrom,2024-01-01\n\ndate,amount\n2024-01-05,3.50\n2024-01-06,4.00\n',
     message: ['line 4 (date,amount)', '--skip-lines 3'],
@@ -382,12 +382,6 @@ const refused: Refused[] = [
     message: ['carriage return', 'two-line-ends.csv | walrus ingest - --format csv'],
   },
   {
-    name: 'years-below-title.csv',
-    content:
-      '\ufeff"Source","Figures of a bureau",\n\n"Updated","2024-05-01",\n\n"Country","Code","Item","2021","2022","2023",\n"Utopia","UTO","Births","120","130","",\n"Erewhon","ERE","Births","80","70","",\n',
-    message: ['--skip-lines 4'],
-  },
-  {
     name: 'comment-no-header.csv',
     content: '# made for this test\n1,Tea,3.50\n2,Cake,2.00\n3,Pie,4.00\n',
     message: ['--skip-lines 1 --columns name1,name2,name3'],
@@ -398,7 +392,6 @@ const refused: Refused[] = [
       '#group,false,false,true\n#datatype,string,long,string\n#default,_result,,\n,result,table,room\n,,0,hall\n,,0,hall\n',
     message: ['--skip-lines 3'],
   },
-  { name: 'two-comments.csv', content: '# a\n# b, c\nid,name\n1,Tea\n', message: ['--skip-lines 2'] },
   { name: 'rows-of-years.csv', content: 'Utopia,2001,2002\nErewhon,2003,2004\n', message: ['line 1 has values'] },
   {
     name: 'chinese-gbk.csv',
@@ -519,6 +512,9 @@ it('the command detects the same layouts on standard input', async () => {
   expect(stderr).toContain("<stdin> (csv, separated by ';', columns as named)")
   expect(code).toBe(0)
   expect(await valuesOf(dir, 'stdin')).toEqual(tea.map((row) => JSON.stringify(row)))
-  const again = await walrus([...common, '--topic', 'title'], 'Report\n\nid;name\n1;Tea\n')
-  expect([again.code, again.stderr]).toEqual([2, expect.stringContaining('--skip-lines 2')])
+  const titled = await walrus([...common, '--topic', 'title', '--json'], 'Report\n\nid;name\n1;Tea\n2;Coffee\n')
+  const note = expect.stringContaining('<stdin>: skipped lines 1 to 2 above the header ("Report")')
+  expect(titled).toMatchObject({ code: 0, stderr: note })
+  expect(JSON.parse(titled.stdout)).toMatchObject({ notes: [note] })
+  expect(await valuesOf(dir, 'title')).toEqual(tea.map((row) => JSON.stringify(row)))
 })

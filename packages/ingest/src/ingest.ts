@@ -334,6 +334,7 @@ class IngestRun {
     return buildSummary({
       options: this.#options,
       files: this.#inputs.map(({ name }) => name),
+      notes: this.#inputs.flatMap(({ name, layout }) => layout.notes.map((note) => `${name}: ${note}`)),
       config: this.#target.topic.config,
       appendedTo: this.#target.appendedTo,
       tally: this.#tally,

@@ -13,7 +13,7 @@ const STATION = ['Station,Owner,North,East,Metres', 'Hilltop,county,51.2,7.1,310
 const RAIN = times(8, (n) => `2025,${n + 1},${n * 3}.5`)
 const NOTES = ['# Rain by month', '# Source: the county', '#']
 
-describe('a table below other text is refused, and read with the option that the error names', () => {
+describe('a table below text that may be data or a header is refused, and read with the option that the error names', () => {
   it.each<[string, string[], number, string]>([
     ['a wider table', [...STATION, 'Year,Month,Rain', ...RAIN], 2, 'Year'],
     [
@@ -37,7 +37,6 @@ describe('a table below other text is refused, and read with the option that the
       '#Month',
     ],
     ['a comment with commas', ['# Rain, in mm, by month', '#Month;Rain', '1;2,5', '2;3,5'], 1, '#Month'],
-    ['comments, with a header of its own', [...NOTES, 'Town;County', 'Ely;Cambs'], 3, 'Town'],
     ['comments, with a single column', [...NOTES, '# Rain', '2.5', '3.5'], 3, '# Rain'],
     ['comments with another mark', ['% Rain', '% by month', '% in mm', '%Month|Rain', '1|2.5'], 3, '%Month'],
   ])('%s', async (_name, lines, skipLines, column) => {

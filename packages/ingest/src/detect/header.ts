@@ -14,12 +14,12 @@ const VALUE = /^\s*(?:[-+]?[$€£]?\s?[\d.][\d\s.,:/%TZ+-]*|\\N)\s*$/
 const YEAR = /^(?:19|20)\d\d$/
 
 /** Two or more lines of comments at the start of a text. A single one is often the header. */
-const COMMENTS = /^(?:[\r\n]*"?(?:#|%|\/\/)[^\n]*\n){2,}/
+export const COMMENTS = /^(?:[\r\n]*"?(?:#|%|\/\/)[^\n]*\n){2,}/
 
-const LINE_SHOWN_MAX = 60
+export const LINE_SHOWN_MAX = 60
 const NAMES_SHOWN_MAX = 5
 
-const isValue = (cell: string): boolean => VALUE.test(cell)
+export const isValue = (cell: string): boolean => VALUE.test(cell)
 
 /** Returns the index of the header row, which is always 0. Throws if that row looks like a title or a row of values. */
 export function findHeader(rows: readonly Row[], { bytes }: InputHead, { name }: Hints): number {
@@ -95,7 +95,8 @@ function exampleNames(count: number): string {
 }
 
 /** The maximum number of cells in a row below this header. Allows only one unnamed column, since a title row often has many empty cells. */
-const roomOf = ({ cells, width }: Row): number => cells.length + (cells.length > 1 && width > cells.length ? 1 : 0)
+export const roomOf = ({ cells, width }: Row): number =>
+  cells.length + (cells.length > 1 && width > cells.length ? 1 : 0)
 
 /** The index of a later row that looks like the real header, if any. */
 function headerBelow(rows: readonly Row[]): number | undefined {
@@ -139,7 +140,7 @@ function isComment(rows: readonly Row[], index: number): boolean {
 }
 
 /** Whether the row contains only names, and at least one column below it contains only values. */
-function isHeader(rows: readonly Row[], index: number): boolean {
+export function isHeader(rows: readonly Row[], index: number): boolean {
   const below = rows.slice(index + 1)
   if (below.length === 0 || !hasNames(rows, index)) return false
   if (below.some((row) => row.cells.length > roomOf(rows[index]))) return false
@@ -156,7 +157,7 @@ function valueColumns(rows: readonly Row[], index: number): number[] {
 }
 
 /** Whether the row's cells look like names. The first may be empty, since that column often holds row numbers. */
-function hasNames(rows: readonly Row[], index: number): boolean {
+export function hasNames(rows: readonly Row[], index: number): boolean {
   const { cells } = rows[index]
   if (cells.length === 0 || cells.some((cell, column) => cell === '' && (column > 0 || cells.length === 1)))
     return false

@@ -6,7 +6,7 @@ import type { Hints, InputHead } from './hints.js'
 import { quoteOf } from './quote.js'
 import { mostFrequent, rowsOf } from './rows.js'
 
-const SEPARATORS = [',', ';', '\t', '|']
+export const SEPARATORS = [',', ';', '\t', '|']
 
 /** Chooses the separator that occurs in the header. If none or several do, chooses the one that gives the most uniform rows. */
 export function separatorOf({ bytes }: InputHead, from: number, to: number, { path }: Hints): string {

@@ -10,6 +10,7 @@ import { pipeCommand } from './pipe-command.js'
 import { quoteOf } from './quote.js'
 import { mostFrequent, ROWS_MAX, type Row, rowSpans, rowsOf } from './rows.js'
 import { hasSpaces, separatorOf } from './separator.js'
+import { lineBelowTitle, titleNote } from './title.js'
 
 /** Maps each value of the `quote` option to its internal name. */
 const QUOTES = { double: 'around', none: 'none' } as const
@@ -20,9 +21,13 @@ export function tableLayout(head: InputHead, hints: Hints): Layout | undefined {
   const start = afterLines(bytes, 0, hints.skipLines ?? 0)
   // Excel may name the separator in a first line, as in `sep=;`.
   const named = /^"?sep=(.)"?\r*\n/i.exec(bytes.toString('latin1', start, start + 16))
-  const from = start + (named?.[0].length ?? 0)
+  const top = start + (named?.[0].length ?? 0)
   const to = head.isEnd ? bytes.length : bytes.lastIndexOf(NEWLINE) + 1
-  const separator = hints.delimiter ?? named?.[1] ?? separatorOf(head, from, to, hints)
+  const delimiter = hints.delimiter ?? named?.[1]
+  const isAsked = hints.columns !== undefined || hints.skipLines !== undefined
+  const line = isAsked ? undefined : lineBelowTitle(head, top, to, { ...hints, delimiter })
+  const from = line === undefined ? top : afterLines(bytes, 0, line)
+  const separator = delimiter ?? separatorOf(head, from, to, hints)
   const quote = hints.quote ? QUOTES[hints.quote] : quoteOf(bytes, from, to, separator)
   if (start > 0 && start === bytes.length && head.isEnd) {
     throw invalid(
@@ -35,9 +40,15 @@ export function tableLayout(head: InputHead, hints: Hints): Layout | undefined {
   checkLineEnds(bytes, from, to, quoting, hints)
   const rows = rowsOf(bytes, from, to, quoting)
   if (rows.length === 0 && !head.isEnd) return undefined
-  const isAsked = hints.columns !== undefined || hints.skipLines !== undefined
   // Wait for the first record, since there is nothing to ingest before it arrives.
   if (!head.isLast && rows.length < (hints.columns ? 1 : 2)) return undefined
+  // A wider last row may be the header below a title, which only the next row can show.
+  if (
+    !isAsked &&
+    !head.isLast &&
+    rows.findIndex(({ cells }) => cells.length > rows[0].cells.length) === rows.length - 1
+  )
+    return undefined
   if (!isAsked && !checkComments(head, from, to, hints) && !head.isLast) return undefined
   const header = hints.columns ? undefined : rows[isAsked ? 0 : findHeader(rows, head, hints)]
   const isEmpty = header !== undefined && rows.length === 1 && head.isEnd
@@ -49,7 +60,7 @@ export function tableLayout(head: InputHead, hints: Hints): Layout | undefined {
       `${hints.name}: ${what}: close it, or treat quotes as ordinary characters with --quote none; nothing was written`,
     )
   }
-  const notes: string[] = []
+  const notes = from > top ? [titleNote(bytes, top, from)] : []
   const columns = hints.columns ?? namesOf(header, notes)
   const columnsNamed = header?.cells.length ?? columns.length
   checkColumns(columns, rows, hints)

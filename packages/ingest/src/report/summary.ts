@@ -60,6 +60,8 @@ export interface IngestSummary {
   rejects: Reject[]
   /** Number of empty lines skipped in files of format `lines`. */
   emptyLines: number
+  /** Notices about how the files were read, such as the lines skipped above a CSV header. Each begins with the file's name. */
+  notes: string[]
   /** Whether all records were read back and match the input. */
   verified: boolean
   /** Whether each partition holds a file's records in the file's order. */
@@ -95,6 +97,7 @@ export interface IngestSummary {
 export interface SummaryParts {
   options: FilledIngestOptions & { producers: number }
   files: string[]
+  notes: string[]
   config: Readonly<TopicConfig>
   /** Records in the topic before the run. */
   appendedTo: number
@@ -125,6 +128,7 @@ export function buildSummary(parts: SummaryParts): IngestSummary {
     rejected: tally.rejectsCount,
     rejects: tally.rejects,
     emptyLines: tally.emptyLines,
+    notes: parts.notes,
     verified: verifyResult !== null && verifyResult.problems.length === 0,
     ordered: parts.isOrdered,
     verifiedRecords: verifyResult?.records ?? null,
