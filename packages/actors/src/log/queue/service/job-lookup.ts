@@ -14,7 +14,8 @@ const AHEAD_BYTES = 256 * 1024
 const SEARCH_BYTES = 128 * 1024
 /** Ranges that are no farther apart, as with a batch's header between them, are read as one. */
 const GAP_BYTES = 96
-/** The limit on the reads that one miss adds to the survey. */
+/** A miss adds one read to the survey for every so many recent misses, up to a limit. */
+const MISSES_PER_STEP = 4
 const SURVEY_STEPS_MAX = 4
 
 type Part = JobRecord | StoredNote
@@ -254,16 +255,22 @@ export class JobLookup {
       one.found ??= null
       const isWasteful = !isInOrder && !wasLocated && isLocated(one) && bytes < SCAN_BYTES / 2 && one.bytes < bytes / 4
       if (isWasteful)
-        await this.#survey(end, (record) => this.#visit(table, parts, record, byJob, Number.POSITIVE_INFINITY))
+        await this.#survey(table, end, (record) => this.#visit(table, parts, record, byJob, Number.POSITIVE_INFINITY))
     }
   }
 
   /** Scattered searches overlap, and each has to find its batch first. If they go on, as after a restart, one pass over the log is cheaper. */
-  async #survey(end: number, visit: (record: Scanned) => void): Promise<void> {
+  async #survey(table: JobTable, end: number, visit: (record: Scanned) => void): Promise<void> {
     this.#records.isFresh = true
-    for (let steps = Math.min(++this.#misses >> 2, SURVEY_STEPS_MAX); steps > 0; steps--) {
-      const from = Math.max(this.#surveyedTo, this.#log.first)
-      if (from < end) this.#surveyedTo = await this.#scanner.scan(from, end, SCAN_BYTES, { visit, onDamage() {} })
+    // The log before the first job is garbage, and may be trimmed at any time.
+    if (++this.#misses === MISSES_PER_STEP) this.#surveyedTo = Math.max(this.#surveyedTo, firstOffsetOf(table))
+    const steps = Math.min(Math.floor(this.#misses / MISSES_PER_STEP), SURVEY_STEPS_MAX)
+    try {
+      for (let step = 0; step < steps && this.#surveyedTo < end; step++)
+        this.#surveyedTo = await this.#scanner.scan(this.#surveyedTo, end, SCAN_BYTES, { visit, onDamage() {} })
+    } catch {
+      // Only a job that needs those records may fail for them.
+      this.#surveyedTo = end
     }
   }
 
@@ -289,6 +296,13 @@ export class JobLookup {
       for (const kind of this.#both) if (row[kind.inRow] != null) note(kind, row[0], keyAt + from, keyAt + to, row)
     })
   }
+}
+
+function firstOffsetOf(table: JobTable): number {
+  let first = Number.POSITIVE_INFINITY
+  for (let slot = 0; slot < table.slotsEnd; slot++)
+    if (table.stateOf(slot) !== FREE) first = Math.min(first, table.double(slot, RECORD_AT))
+  return first
 }
 
 /** The next jobs in the table. If the order changes, no more has been read in vain than was used. */
