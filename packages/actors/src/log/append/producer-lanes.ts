@@ -91,6 +91,7 @@ export class ProducerLanes {
     let shared: SharedPartition | undefined
     this.records = new RecordWriter({
       topic: topic.config.name,
+      queue: topic.config.owner === 'queue' ? topic.config.name : undefined,
       partitions: topic.partitions.length,
       codec: CODECS[topic.config.codec],
       takesSequences: producerId !== undefined && this.#hasOnePartition,

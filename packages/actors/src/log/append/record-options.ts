@@ -1,6 +1,7 @@
 import { types } from 'node:util'
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
+import { headersForQueue } from '../common/job-headers.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../common/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
 
@@ -38,12 +39,13 @@ const given: EncodedRecordOptions = { ...NO_ENCODED_OPTIONS }
 
 /**
  * Reads and validates each option once. The result is valid until the next call in this thread. Throws `INVALID_ARGUMENT`; if a getter
- * threw, its error is the `cause`.
+ * threw, its error is the `cause`. `queue` is the topic's name, if it is a queue.
  */
 export function encodeRecordOptions(
   options: RecordOptions,
   takesSequences: boolean,
   durabilityMax: DurabilityMax = UP_TO_DISK,
+  queue?: string,
 ): Readonly<EncodedRecordOptions> {
   if (options === NO_RECORD_OPTIONS) return NO_ENCODED_OPTIONS
   if (typeof options !== 'object' || options === null) throw noOptions(options)
@@ -57,7 +59,8 @@ export function encodeRecordOptions(
   const timestampMs = timestamp === undefined ? undefined : timestampOf(timestamp)
   const level = recordLevel(durability, durabilityMax)
   const keyBytes = encodeKey(key)
-  const headersBytes = encodeHeaders(headers)
+  let headersBytes = encodeHeaders(headers)
+  if (queue !== undefined && headersBytes !== undefined) headersBytes = headersForQueue(headersBytes, keyBytes, queue)
   given.key = keyBytes
   given.headers = headersBytes
   given.timestamp = timestampMs

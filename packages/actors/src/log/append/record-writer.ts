@@ -20,6 +20,8 @@ import { warnOfUnknownOptions } from './unknown-options.js'
 
 export interface RecordWriterOptions {
   topic: string
+  /** The same, if the topic is a queue. */
+  queue?: string | undefined
   partitions: number
   codec: ValueCodec
   /** Whether the caller may supply sequences. */
@@ -108,8 +110,8 @@ export class RecordWriter implements OpenBatches {
   #captureOptions(options: RecordOptions): Pick<EncodedRecordOptions, 'key' | 'headers'> & { options: RecordOptions } {
     if (options === NO_RECORD_OPTIONS) return { key: undefined, headers: undefined, options }
     if (--this.#unchecked < 0) this.#checkNames(options)
-    const { takesSequences, durabilityMax } = this.#options
-    const { key, headers, timestamp, sequence } = encodeRecordOptions(options, takesSequences, durabilityMax)
+    const { takesSequences, durabilityMax, queue } = this.#options
+    const { key, headers, timestamp, sequence } = encodeRecordOptions(options, takesSequences, durabilityMax, queue)
     const copy = {
       key: key && Buffer.from(key),
       headers: headers && EncodedHeaders.of(headers),
@@ -189,6 +191,7 @@ export class RecordWriter implements OpenBatches {
       options,
       this.#options.takesSequences,
       this.#options.durabilityMax,
+      this.#options.queue,
     )
     if (sequence !== undefined) this.keepSequences()
     // Try the fast path here too, because `ingest` supplies a sequence for every record, and most of its records are otherwise plain.
@@ -284,7 +287,8 @@ export class RecordWriter implements OpenBatches {
   ): PartitionLane | undefined {
     this.#options.requireOpen()
     if (options !== NO_RECORD_OPTIONS && --this.#unchecked < 0) this.#checkNames(options)
-    const given = { ...encodeRecordOptions(options, this.#options.takesSequences, this.#options.durabilityMax) }
+    const { takesSequences, durabilityMax, queue } = this.#options
+    const given = { ...encodeRecordOptions(options, takesSequences, durabilityMax, queue) }
     if (given.sequence !== undefined) this.keepSequences()
     const encoded = this.#encodeAll(values, given.key, codec)
     const partition = this.#choosePartition(given.key)

@@ -16,6 +16,7 @@ import { queueMicrotask } from '../../runtime/timers.js'
 import type { LogClient, OpenProducer } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { signalOf } from '../common/giving-up.js'
+import { headersForQueue } from '../common/job-headers.js'
 import { withKeyTextAndValue } from '../common/listed-records.js'
 import type { CallOptions } from '../common/options.js'
 import {
@@ -145,13 +146,14 @@ export class ScheduleRequests implements OpenProducer {
   /** `partitions` is the topic's known partition count. */
   async schedule(value: unknown, options: ScheduleOptions, partitions: number): Promise<ScheduleResult> {
     this.#client.requireWritable('scheduling a record')
-    const { name, codec } = this.#config
+    const { name, codec, owner } = this.#config
     const { checked, dueMs, repeat } = checkScheduleOptions(options, name, partitions)
     const { partition = null, id, signal } = checked
     signal?.throwIfAborted()
     // Copy, because the caller may reuse its buffers immediately.
     const key = copyOf(encodeKey(checked.key))
-    const packed = encodeHeaders(checked.headers)
+    let packed = encodeHeaders(checked.headers)
+    if (owner === 'queue') packed &&= headersForQueue(packed, key ?? undefined, name)
     const headers = copyOf(repeat === undefined ? packed : recurringHeaders(packed))
     const encoded = value === null && key !== null ? null : copyOf(CODECS[codec].encode(value, name))
     const item: ScheduleItem = { dueMs, partition, key, headers, value: encoded }

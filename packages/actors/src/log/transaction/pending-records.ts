@@ -98,11 +98,13 @@ export class OpenTransaction implements Transaction {
 
   protected add(topic: unknown, value: unknown, options: TransactionRecordOptions): void {
     const output = outputOf(topic, this.#client)
-    const { name, codec } = output.place.config
+    const { name, codec, owner } = output.place.config
     if (options !== NO_RECORD_OPTIONS) output.checkNames(options)
     const { key, headers, timestamp } = encodeRecordOptions(
       propagation.isOn ? withActiveTrace(options) : options,
       false,
+      undefined,
+      owner === 'queue' ? name : undefined,
     )
     const partition = output.partitionOf(key, options.partition)
     const prepared = value === null && key !== undefined ? null : CODECS[codec].prepare(value, name)

@@ -1,4 +1,5 @@
-import { assert, WalrusError } from '@walrus-log/core'
+import { assert, shown, WalrusError } from '@walrus-log/core'
+import { jobHeaderError } from '../../common/job-headers.js'
 import { INDEXED_JOBS_MAX, JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
 import { JobLookup } from './job-lookup.js'
 import {
@@ -87,6 +88,7 @@ export class QueueStore {
   /** The work of a replay since the last checkpoint began, and since the last entry. */
   #tailItems: number
   #uncoveredItems = 0
+  #hasWarnedOfHeader = false
   #checkpoint: { from: number; slot: number } | undefined
 
   private constructor(log: QueueLog, port: StorePort, replay: QueueReplay) {
@@ -170,11 +172,21 @@ export class QueueStore {
     if (this.#writing !== undefined && (this.#writing.freedIds.has(job.idHash[0]) || state.find(job.idHash) >= 0))
       return false
     const slot = state.admit(job, nowMs)
+    if (stored[2] !== null && slot >= 0) this.#checkHeader(stored[0], headers)
     // A successor must be able to start the job in the last entry's state.
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
     if (slot < 0) this.#duplicates.add(job.number)
     else this.lookup.onAdmitted(state.table, slot, record, isKept ? stored : undefined)
     return true
+  }
+
+  /** An append refuses such a header, but other clients and earlier releases do not. */
+  #checkHeader(id: string, headers: Record<string, unknown>): void {
+    const error = this.#hasWarnedOfHeader ? undefined : jobHeaderError(headers, true)
+    if (error === undefined) return
+    this.#hasWarnedOfHeader = true
+    const message = `job ${shown(id)} runs without an invalid option, and so may later ones: ${error.message}`
+    this.#port.onFailed('reading a job of', new WalrusError('INVALID_ARGUMENT', message, { field: 'headers' }))
   }
 
   #count(bytes: number): void {

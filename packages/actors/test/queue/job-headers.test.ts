@@ -1,0 +1,67 @@
+// The headers of records that are appended to a queue's topic, which may have been copied from any other record.
+
+import { expect, test } from 'vitest'
+import { openInlineLog, readAll, untilPasses } from '../log/fixture.js'
+import { ServiceWorld } from './service-world.js'
+
+const DAY_MS = 86_400_000
+const idsOf = (jobs: { id: string }[]): string[] => jobs.map(({ id }) => id)
+
+test("jobs that are made from an occurrence keep their own ids, although they have the occurrence's headers", async () => {
+  const walrus = await openInlineLog()
+  const [months, queue] = [await walrus.topic('months', { codec: 'json' }), await walrus.queue('invoices')]
+  await months.schedule('bill', { id: 'monthly', everyMs: DAY_MS, afterMs: 0 })
+  await untilPasses(async () => expect(await readAll(months)).toHaveLength(1))
+  const headers = (await readAll(months))[0].headers!
+  await months.consumer('billing', { follow: false }).transform((_, tx) => {
+    for (const key of ['a', 'b']) tx.append(queue.topic, 1, { key, headers })
+  })
+  await queue.topic.append(1, { key: 'c', headers })
+  const keyless = [await queue.topic.append(1, { headers }), await queue.topic.append(1, { headers })]
+  await queue.topic.schedule(1, { key: 'd', headers, afterMs: 0 })
+  const ids = ['a', 'b', 'c', ...keyless.map(({ offset }) => `#${offset}`), 'd']
+  await untilPasses(async () => expect(idsOf(await queue.list('waiting'))).toEqual(ids))
+  // Without that header, every release derives the same ids.
+  for (const record of await readAll(queue.topic))
+    expect(record.headers).toEqual({ 'walrus-due': headers['walrus-due'] })
+})
+
+test("another topic's redrive header replaces no failed job", async () => {
+  const queue = await (await openInlineLog()).queue('jobs')
+  const worker = queue.work(() => Promise.reject(new Error('no')))
+  await expect(queue.result((await queue.add(1, { id: 'a' })).id)).rejects.toThrow('no')
+  await worker.close()
+  const headers = { 'walrus-redriven': { topic: 'orders', group: 'billing' } }
+  await queue.topic.append(2, { key: 'a', headers })
+  expect(await queue.get('a')).toMatchObject({ state: 'failed', input: 1 })
+})
+
+test('a due time may be a date or have a fraction, and an invalid option is refused', async () => {
+  const walrus = await openInlineLog()
+  const queue = await walrus.queue('jobs')
+  const dueMs = Date.now() + DAY_MS
+  const optionsOf = (header: unknown) => ({ headers: { 'walrus-queue': header } })
+  for (const dueAt of [new Date(dueMs), dueMs - 0.5]) await queue.topic.append(1, optionsOf({ dueAt, tenant: null }))
+  const invalid = [{ dueAt: 'tomorrow' }, { dueAt: new Date(Number.NaN) }, { priority: 1.5 }, { tenant: 5 }]
+  for (const header of [...invalid, { retryMs: [-1] }, { afterMs: 5 }, 'soon']) {
+    const options = optionsOf(header)
+    for (const call of [
+      () => queue.topic.append(1, options),
+      () => queue.topic.schedule(1, { ...options, afterMs: 0 }),
+      () => walrus.transaction((tx) => tx.append(queue.topic, 1, options)),
+    ])
+      await expect(call()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', message: /walrus-queue/ })
+  }
+  expect((await queue.list('delayed')).map(({ dueAt }) => dueAt)).toEqual([dueMs, dueMs])
+  // Earlier releases know only integers.
+  expect(await readAll(queue.topic)).toMatchObject([optionsOf({ dueAt: dueMs }), optionsOf({ dueAt: dueMs })])
+})
+
+test("the service honours another client's date, and warns once of its invalid options", async () => {
+  const world = new ServiceWorld()
+  const dueMs = world.clock.dateMs() + DAY_MS
+  world.add({ id: 'date', dueAt: new Date(dueMs) } as never, { id: 'fraction', dueAt: dueMs + 0.5 })
+  world.add({ id: 'text', dueAt: 'tomorrow' } as never, { id: 'high', priority: 1000 })
+  expect((await world.ask({ op: 'counts' })).counts).toEqual([2, 2, 0, 0, 0, 0])
+  expect(world.failures.map(({ message }) => message)).toEqual([expect.stringMatching(/job "text".*dueAt/)])
+})
