@@ -41,6 +41,24 @@ test('a queue is described with its counts, limits, workers and oldest running j
     .toMatchObject([{ name: 'reports', kind: 'queue', queue: { counts: ONE_EACH } }, { kind: 'dead letters' }])
 })
 
+test('a list has only so many whole values, and previews of the rest', async () => {
+  const { walrus } = await openLog()
+  const [queue, topic] = [await walrus.queue('q'), await walrus.topic('t', { codec: 'json' })]
+  const value = 'x'.repeat(2_000_000)
+  for (let index = 0; index < 15; index++) {
+    await queue.add(value)
+    await topic.append(value, { key: 'k' })
+    await (await walrus.topic(`s${index}`, { codec: 'json' })).schedule(value, { afterMs: DAY_MS })
+  }
+  const { run } = await openConsole(walrus)
+  const lengthMax = 2 ** 27
+  const listed = await run('jobs', { queue: 'q', state: 'waiting', lengthMax })
+  const [found, scheduled] = [await run('find', { key: 'k', lengthMax }), await run('scheduled', { lengthMax })]
+  expect([listed.jobs.length, found.timeline.length, scheduled.count]).toEqual([15, 15, 15])
+  expect([listed.jobs[0].input.isCut, listed.jobs[14].input.isCut]).toEqual([undefined, true])
+  for (const answer of [listed, found, scheduled]) expect(JSON.stringify(answer).length).toBeLessThan(17 * 2 ** 20)
+})
+
 test('values are shown as they are stored, and cut in a list', async () => {
   const { walrus } = await openLog()
   const queue = await walrus.queue('q')

@@ -1,11 +1,15 @@
 // Operations on entities and their reminders.
 
 import type { ListedEntity } from '@walrus-log/actors'
-import { showEntity, showReminder } from '../records/find.js'
-import { DETAIL_LENGTH } from '../records/shown.js'
+import { type ShownReminder, showEntity, showReminder } from '../records/find.js'
+import { DETAIL_LENGTH, LIST_LENGTH_MAX } from '../records/shown.js'
 import * as z from '../schema.js'
 import { operation, optionalText, optionalWhole, text, wholeUpTo } from './operation.js'
 
+/** These lists have no values to cut, so they end instead, after about half a million short rows. */
+const ROWS_LENGTH_MAX = 4 * LIST_LENGTH_MAX
+/** What an entity's row takes beside its key. */
+const ROW_LENGTH = 100
 const ENTITY = { topic: text, key: text }
 
 export const ENTITY_OPERATIONS = {
@@ -14,8 +18,10 @@ export const ENTITY_OPERATIONS = {
     { topic: text, prefix: optionalText, limit: optionalWhole },
     async ({ walrus, signal }, { topic, prefix, limit }) => {
       const entities: ListedEntity[] = []
+      let left = ROWS_LENGTH_MAX
       for await (const entity of (await walrus.storedEntities(topic)).list({ prefix, signal })) {
-        if (entities.length === limit) return { entities, hasMore: true }
+        if (entities.length === limit || left < 0) return { entities, hasMore: true }
+        left -= entity.key.length + ROW_LENGTH
         entities.push(entity)
       }
       return { entities, hasMore: false }
@@ -34,7 +40,13 @@ export const ENTITY_OPERATIONS = {
     },
     async ({ walrus, signal }, { topic, ...options }) => {
       const { reminders, ...counts } = await (await walrus.storedEntities(topic)).reminders({ ...options, signal })
-      return { ...counts, reminders: reminders.map((reminder) => showReminder(reminder)) }
+      const shown: (ShownReminder & { key: string })[] = []
+      for (let left = ROWS_LENGTH_MAX; shown.length < reminders.length && left >= 0; ) {
+        const reminder = showReminder(reminders[shown.length])
+        left -= JSON.stringify(reminder).length
+        shown.push(reminder)
+      }
+      return { ...counts, reminders: shown }
     },
   ),
   runReminder: operation(

@@ -1,9 +1,9 @@
 // Operations on queues and their jobs. None of them creates a queue.
 
 import type { JobQueue, QueueOptions, QueueStats, Walrus } from '@walrus-log/actors'
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { pushAll, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { showJob } from '../records/jobs.js'
-import { DETAIL_LENGTH, type ShownJob } from '../records/shown.js'
+import { DETAIL_LENGTH, LIST_LENGTH_MAX, lengthWithin, type ShownJob } from '../records/shown.js'
 import * as z from '../schema.js'
 import { flag, operation, optionalWhole, text, whole, wholeUpTo } from './operation.js'
 
@@ -52,7 +52,7 @@ export const QUEUE_OPERATIONS = {
   queue: operation(LOOK, { queue: text }, async ({ walrus, signal }, { queue }) =>
     describeQueue(walrus, await existingQueue(walrus, queue), signal),
   ),
-  /** With `isBrief`, large jobs shorten the list, because the page asks again every few seconds. */
+  /** Once the list is long, values are cut to previews. With `isBrief`, large jobs shorten the list, because the page asks again every few seconds. */
   jobs: operation(
     LOOK,
     {
@@ -61,13 +61,22 @@ export const QUEUE_OPERATIONS = {
     },
     async ({ walrus, signal, decode }, { queue: name, state, limit, lengthMax, isBrief }) => {
       const queue = await existingQueue(walrus, name)
-      const jobs: Promise<ShownJob>[] = []
+      const jobs: ShownJob[] = []
+      let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
       for await (const page of queue.pages(state, limit, { signal })) {
-        for (const sent of page) jobs.push(showJob(queue, queue.storedOf(sent), decode, lengthMax))
-        if (isBrief) break
+        const showing = page.map((sent) => {
+          const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
+          const [id = '', , , input] = sent.record ?? []
+          for (const part of [input, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
+            left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
+          idsLeft -= id.length
+          return shown
+        })
+        pushAll(jobs, await Promise.all(showing))
+        if (isBrief || idsLeft < 0) break
       }
       const { [state]: count } = await queue.counts({ signal })
-      return { count: Math.max(count, jobs.length), jobs: await Promise.all(jobs) }
+      return { count: Math.max(count, jobs.length), jobs }
     },
   ),
   job: operation(LOOK, { ...JOB, lengthMax: optionalWhole }, async ({ walrus, signal, decode }, input) => {

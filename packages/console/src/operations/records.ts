@@ -5,9 +5,9 @@ import { maxOf, toBase64, WalrusError } from '@walrus-log/core'
 import { readPage } from '../records/browse.js'
 import { decodeShown } from '../records/decode.js'
 import { FILTER_SHAPE } from '../records/filter.js'
-import { findKey } from '../records/find.js'
+import { findKeyWithin } from '../records/find.js'
 import { currentOffsets, RANGES, searchTopic } from '../records/search.js'
-import { DETAIL_LENGTH, showRecord } from '../records/shown.js'
+import { DETAIL_LENGTH, LIST_LENGTH_MAX, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
 import { existingTopic, operation, optionalWhole, text, time, whole, wholeUpTo } from './operation.js'
 
@@ -61,7 +61,7 @@ export const RECORD_OPERATIONS = {
     {},
     { key: text, limit: optionalWhole, lengthMax: optionalWhole },
     ({ walrus, signal, progress, decode }, { key, ...options }) =>
-      findKey(walrus, key, { ...options, decode, signal, onProgress: progress }),
+      findKeyWithin(walrus, key, { ...options, decode, signal, onProgress: progress }, LIST_LENGTH_MAX),
   ),
 }
 

@@ -4,7 +4,7 @@ import type { ListScheduledOptions, PendingRecord, Topic } from '@walrus-log/act
 import { refusesAppends, systemErrorCode } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import { decoderFor, showDecoded } from '../records/decode.js'
-import { type Shown, scheduleText, showBytes, showStored } from '../records/shown.js'
+import { LIST_LENGTH_MAX, type Shown, scheduleText, showBytes, showStored } from '../records/shown.js'
 import { existingTopic, flag, operation, optionalText, optionalWhole, text, wholeUpTo } from './operation.js'
 
 export interface ShownScheduled
@@ -24,7 +24,8 @@ export interface ScheduledListing {
   failures?: { topic: string; code: string; error: string }[]
 }
 
-const LISTINGS_AT_ONCE = 32
+/** Each listing may have 8 MiB. */
+const LISTINGS_AT_ONCE = 8
 const RECORD = { topic: text, id: text }
 
 export const SCHEDULED_OPERATIONS = {
@@ -50,7 +51,7 @@ export const SCHEDULED_OPERATIONS = {
             opened = await walrus.topic<unknown>(name, { create: false, signal })
             const { count, records } = await listingOf(opened, options, lengthMax, decode)
             all.count += count
-            all.records = all.records.concat(records).sort(byDueTime).slice(0, query.limit)
+            all.records = firstFitting(all.records.concat(records).sort(byDueTime).slice(0, query.limit))
           } catch (error) {
             signal.throwIfAborted()
             const code = systemErrorCode(error)
@@ -79,6 +80,16 @@ export const SCHEDULED_OPERATIONS = {
   unschedule: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
     cancelled: await (await existingTopic(walrus, topic)).cancelScheduled(id, { signal }),
   })),
+}
+
+/** One topic's listing is bounded in bytes already. */
+function firstFitting(records: ShownScheduled[]): ShownScheduled[] {
+  let left = LIST_LENGTH_MAX
+  const end = records.findIndex(({ value }, index) => {
+    left -= value?.text.length ?? 0
+    return left < 0 && index > 0
+  })
+  return end < 0 ? records : records.slice(0, end)
 }
 
 const byTopic = (one: { topic: string }, other: { topic: string }): number => one.topic.localeCompare(other.topic)

@@ -8,6 +8,7 @@ import { decoderFor, showDecoded } from './decode.js'
 import { showJob } from './jobs.js'
 import { callbackOption, searchTopic, signalOption } from './search.js'
 import {
+  lengthWithin,
   PREVIEW_LENGTH,
   type Shown,
   type ShownJob,
@@ -175,10 +176,20 @@ const EVENTS_MAX = 100
 export const isOwnPart = ({ owner }: TopicConfig): boolean =>
   owner === 'states' || owner === 'answers' || owner === 'inbox'
 
-export async function findKey(walrus: Walrus, key: string, options: FindOptions = {}): Promise<FoundKey> {
+export function findKey(walrus: Walrus, key: string, options: FindOptions = {}): Promise<FoundKey> {
+  return findKeyWithin(walrus, key, options, Number.POSITIVE_INFINITY)
+}
+
+/** Keeps the result to about `totalMax` characters, by cutting values and lowering the limit of later topics. */
+export async function findKeyWithin(
+  walrus: Walrus,
+  key: string,
+  options: FindOptions,
+  totalMax: number,
+): Promise<FoundKey> {
   if (typeof key !== 'string' || !key.isWellFormed())
     throw new WalrusError('INVALID_ARGUMENT', `the key must be text; got ${shown(key)}`, { field: 'key' })
-  const { limit, lengthMax, decode, onProgress, signal } = checkOptions(findOptions, options)
+  const { decode, onProgress, signal, ...given } = checkOptions(findOptions, options)
   const configs = (await walrus.topics()).filter((config) => !isOwnPart(config))
   const found: FoundKey = {
     ...{ key, timeline: [], entities: [], topics: configs.length, topicsSearched: 0, recordsSearched: 0 },
@@ -191,6 +202,9 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
   onProgress?.(inOrder())
   for (const { name, owner } of configs) {
     if (signal?.aborted) break
+    const left = totalMax === Number.POSITIVE_INFINITY ? totalMax : totalMax - lengthOf(found)
+    const limit = Math.min(given.limit, Math.max(Math.floor(left / PREVIEW_LENGTH), 1))
+    const lengthMax = lengthWithin(left, given.lengthMax)
     try {
       const topic = await walrus.topic<unknown>(name, { create: false, signal })
       if (owner === 'queue') {
@@ -209,7 +223,7 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
       const result = await searchTopic(walrus, topic, {
         key,
         limit,
-        lengthMax,
+        lengthMax: lengthWithin(left / limit, lengthMax),
         decode,
         newest: true,
         signal,
@@ -230,6 +244,15 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
   found.end = found.topicsSearched === found.topics ? 'complete' : signal?.aborted ? 'cancelled' : 'failed'
   return inOrder()
 }
+
+const lengthOf = ({ timeline, entities }: FoundKey): number =>
+  [...timeline, ...entities].reduce((sum, part) => sum + jsonLengthOf(part), 0)
+
+/** Roughly, and without building the text. */
+const jsonLengthOf = (part: unknown): number =>
+  typeof part === 'object' && part !== null
+    ? Object.values(part).reduce((sum: number, member) => sum + jsonLengthOf(member), 0)
+    : String(part).length
 
 async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly ShownRecord[]): Promise<Sighting[]> {
   if (records.length === 0) return []

@@ -26,6 +26,9 @@ export interface SlicePart {
   records: ShownRecord[]
 }
 
+/** The matches in a larger batch are formatted at once, because they take less memory that way. */
+const COPIED_BYTES_MAX = 128 * 1024
+
 const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to, args }) => {
   const { filter, codec, limit, keepsNewest, lengthMax, skip } = args as SliceArgs
   const part: SlicePart = { covered: { partition, from, to }, lost: 0, matches: 0, records: [] }
@@ -33,13 +36,21 @@ const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to
   if (skipped.some((range) => range.from <= from && range.to >= to)) return part
   const matcher = matcherOf(filter, codec)
   /** Copies of the last matching batches. Formatting every match of a busy key would take longer than the search. */
-  const kept: { batch: Batch<unknown>; offsets: number[] }[] = []
+  const kept: { count: number; show: () => ShownRecord[] }[] = []
   let keptMatches = 0
+  const showIn = (batch: Batch<unknown>, offsets: number[]): ShownRecord[] => {
+    const wanted = new Set(offsets.slice(-limit))
+    const shown: ShownRecord[] = []
+    for (const record of batch) if (wanted.has(record.offset)) shown.push(showRecord(record, codec, lengthMax))
+    return shown
+  }
   for (const batch of batches) {
     if (batch.gap !== undefined) part.lost += Math.min(batch.to, to) - batch.from
     if (batch.gap !== undefined || !matcher.mayMatch(batch)) continue
     const offsets: number[] = []
+    let bytes = 0
     for (const record of batch) {
+      bytes += record.bytes?.length ?? 0
       if (!matcher.matches(record) || skipped.some(({ from, to }) => from <= record.offset && record.offset < to))
         continue
       part.matches++
@@ -48,14 +59,16 @@ const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to
         return { ...part, covered: { partition, from, to: record.offset + 1 } }
     }
     if (offsets.length === 0) continue
-    kept.push({ batch: batch.copy(), offsets })
-    for (keptMatches += offsets.length; keptMatches - kept[0].offsets.length >= limit; )
-      keptMatches -= kept.shift()!.offsets.length
+    if (bytes > COPIED_BYTES_MAX) {
+      const shown = showIn(batch, offsets)
+      kept.push({ count: offsets.length, show: () => shown })
+    } else {
+      const copy = batch.copy()
+      kept.push({ count: offsets.length, show: () => showIn(copy, offsets) })
+    }
+    for (keptMatches += offsets.length; keptMatches - kept[0].count >= limit; ) keptMatches -= kept.shift()!.count
   }
-  for (const { batch, offsets } of kept) {
-    const wanted = new Set(offsets)
-    for (const record of batch) if (wanted.has(record.offset)) part.records.push(showRecord(record, codec, lengthMax))
-  }
+  for (const { show } of kept) for (const record of show()) part.records.push(record)
   return part
 }
 

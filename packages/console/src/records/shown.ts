@@ -60,10 +60,16 @@ export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'result'>
 export const PREVIEW_LENGTH = 400
 /** The maximum length of a value shown on its own. Much longer text freezes the page. */
 export const DETAIL_LENGTH = 100_000
+/** About how many characters of values a list may have, beside its previews. It may be made inside an application, which must survive that. */
+export const LIST_LENGTH_MAX = 16 * 1024 * 1024
 /** Previews do not decode values above this size, because a list of them would block the thread for seconds. */
 export const PREVIEW_DECODE_BYTES = 256 * 1024
 // biome-ignore lint/suspicious/noControlCharactersInRegex: bytes with these are not shown as text.
 const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
+
+/** The `lengthMax` for a value in a list that has `left` characters to spare. */
+export const lengthWithin = (left: number, lengthMax = PREVIEW_LENGTH): number =>
+  Math.min(lengthMax, Math.max(Math.floor(left), PREVIEW_LENGTH))
 
 export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax = PREVIEW_LENGTH): ShownRecord {
   const { partition, offset, timestamp, key, bytes } = record
