@@ -3,6 +3,7 @@ import path from 'node:path'
 import type { JobQueue } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
 import { ingest } from '#cluster/index.js'
+import { watchLog } from '#command/records/watch.js'
 import { openInlineLog, temporaryDirectory, untilPasses } from '../../actors/test/log/fixture.js'
 import { walrus, walrusIngest } from './support/walrus-command.js'
 
@@ -46,12 +47,52 @@ test.each([
   await queue.add({ does: 'twice' }, { id: 'finish' })
 
   const { code, stdout, stderr } = await walrus(['read', 'jobs', '--dir', dir, '--format', format])
-  expect([code, stderr]).toEqual([0, 'left out the finished jobs of queue jobs: 1 done, 1 failed, 0 cancelled\n'])
+  expect([code, ...stderr.trim().split('\n')]).toEqual([
+    0,
+    'left out the finished jobs of queue jobs: 1 done, 1 failed, 0 cancelled',
+    'left out the failed attempts of 1 job of queue jobs; they begin again with the first',
+    'left out that queue jobs is paused; pause the copy before its workers start',
+    expect.stringContaining('left out the limits'),
+  ])
   const { summary } = await walrusIngest([fileOf(`jobs.${format}`, stdout), '--dir', copy])
   expect(summary).toMatchObject({ records: 4, verified: true })
   const ingested = await (await openInlineLog(copy)).queue('jobs')
   expect(await unfinishedOf(ingested)).toEqual(await unfinishedOf(queue))
   await queue.cancel('hang')
+})
+
+test('an export leaves out a cancelled job that still runs, and names the limits and recurring jobs', async () => {
+  const dir = temporaryDirectory()
+  const queue = await (await openInlineLog(dir)).queue<number>('jobs', { concurrency: 3, keepMax: 7 })
+  await queue.addAll([
+    { input: 1, id: 'wrong' },
+    { input: 2, id: 'later', afterMs: 3_600_000 },
+  ])
+  await queue.add(3, { id: 'nightly', cron: '0 2 29 2 *' })
+  const finish = await new Promise<() => void>((started) => queue.work(() => new Promise<void>(started)))
+  await queue.cancel('wrong')
+  const { code, stdout, stderr } = await walrus(['read', 'jobs', '--dir', dir, '--format', 'ndjson'])
+  finish()
+  expect([code, JSON.parse(stdout).key, ...stderr.trim().split('\n')]).toEqual([
+    0,
+    'later',
+    'left out the finished jobs of queue jobs: 0 done, 0 failed, 1 cancelled',
+    expect.stringMatching(/^left out the limits of queue jobs; open the copy with { concurrency: 3, .*keepMax: 7/),
+    "left out 1 recurring or scheduled job of queue jobs; see 'walrus scheduled list jobs', and add them to the copy",
+  ])
+  expect((await walrus(['scheduled', 'list', 'jobs', '--dir', dir])).stdout).toContain('nightly')
+})
+
+test("stats --watch counts a queue's jobs, and not its entries", async () => {
+  const log = await openInlineLog()
+  const queue = await log.queue<number>('jobs')
+  queue.work(() => {})
+  const samples = watchLog(log, { topic: 'jobs', intervalMs: 1, signal: new AbortController().signal })
+  await samples.next()
+  for (const input of [1, 2, 3]) await queue.result((await queue.add(input)).id)
+  const { topics, seconds } = (await samples.next()).value!
+  expect((await queue.topic.stats()).records).toBeGreaterThan(3)
+  expect(topics).toMatchObject([{ isQueue: true, records: 3, recordsPerSecond: 3 / seconds! }])
 })
 
 test('an export has the old jobs that remain only as copies', async () => {

@@ -1,11 +1,12 @@
 // Exports a queue. Its records would not do: they include finished jobs and duplicates, and lack the jobs that were copied into entries.
 
 import type { Codec, JobQueue } from '@walrus-log/actors'
-import type { JobRecord, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
+import type { JobRecord, QueueSettings, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
 import { toUtf8, WalrusError } from '@walrus-log/core'
 import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
+import { counted } from '../output/numbers.js'
 import { type ExportedRecord, JOBS_CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
 
 /** The options of `walrus read` that select records. */
@@ -31,27 +32,50 @@ export async function exportJobs(
       'INVALID_ARGUMENT',
       `the export of queue ${name} has all its unfinished jobs; leave out --${selection}`,
     )
-  const { counts, seen, isFull } = await queue.status({ signal })
+  const { counts, seen, isFull, settings } = await queue.status({ signal })
   if (isFull)
     throw new WalrusError('RESOURCE_EXHAUSTED', `queue ${name} has too many jobs for an export; use walrus backup`)
   const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
   if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
-  let lost = 0
+  let [lost, cancelling, tried] = [0, 0, 0]
   for await (const page of queue.pages('unfinished', options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
-    const jobs = page.filter(({ job }) => job < seen)
+    const earlier = page.filter(({ job }) => job < seen)
+    const jobs = earlier.filter(({ isCancelling }) => !isCancelling)
+    cancelling += earlier.length - jobs.length
+    tried += jobs.filter(({ state, attempts }) => attempts > Number(state === 'running')).length
     const lines = jobs.flatMap((job) =>
       job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),
     )
     lost += jobs.length - lines.length
     if (lines.length > 0) await stdout.write(`${stdout.escaped(lines.join('\n'))}\n`)
-    if (jobs.length < page.length || stdout.isClosed) break
+    if (earlier.length < page.length || stdout.isClosed) break
   }
-  const [, , , done, failed, cancelled] = counts
+  const [done, failed, cancelled] = [counts[3], counts[4], counts[5] + cancelling]
   if (done + failed + cancelled > 0)
     stderr.line(`left out the finished jobs of queue ${name}: ${done} done, ${failed} failed, ${cancelled} cancelled`)
+  if (tried > 0)
+    stderr.line(
+      `left out the failed attempts of ${counted(tried, 'job')} of queue ${name}; they begin again with the first`,
+    )
+  for (const note of [...settingsNotes(name, settings), ...(await scheduleNotes(queue, signal))]) stderr.line(note)
   if (lost === 0) return EXIT_OK
   const message = `the export lacks ${lost} of the jobs, whose records are damaged or were moved meanwhile; export again, or run 'walrus verify'`
   throw new WalrusError('SEGMENT_CORRUPT', message)
+}
+
+function settingsNotes(name: string, { isPaused, ...limits }: QueueSettings): string[] {
+  const given = Object.entries(limits)
+    .filter(([, value]) => Number.isFinite(value))
+    .map(([limit, value]) => `${limit}: ${value}`)
+  const notes = isPaused ? [`left out that queue ${name} is paused; pause the copy before its workers start`] : []
+  return [...notes, `left out the limits of queue ${name}; open the copy with { ${given.join(', ')} }`]
+}
+
+/** Recurring jobs are scheduled records, which become jobs only when they are due. */
+async function scheduleNotes({ topic }: JobQueue, signal: AbortSignal): Promise<string[]> {
+  const { count } = await topic.scheduled({ limit: 0, signal })
+  const left = `left out ${counted(count, 'recurring or scheduled job')} of queue ${topic.name}`
+  return count === 0 ? [] : [`${left}; see 'walrus scheduled list ${topic.name}', and add them to the copy`]
 }
 
 /** The record that adds the job again. */
@@ -78,7 +102,7 @@ function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, code
 /** A retry changes when a job is due, but not its headers. */
 function withDueTime({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
   try {
-    const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, { dueAt?: number } | undefined>
+    const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, { dueAt?: unknown } | undefined>
     const dueAt = headers[QUEUE_HEADER]?.dueAt
     if (dueAt === timeMs || (dueAt === undefined && state !== 'delayed')) return stored
     return packValue({ ...headers, [QUEUE_HEADER]: { ...headers[QUEUE_HEADER], dueAt: timeMs } }, 'headers')

@@ -25,8 +25,14 @@ export function sampleTables(
   const parts = [
     renderTable(
       ['topic', 'records', 'bytes', 'records/s', 'MB/s'],
-      topics.map(({ topic, records, bytes, recordsPerSecond, bytesPerSecond }) => {
-        return [topic, count(records), count(bytes), rate(recordsPerSecond), megabytes(bytesPerSecond)]
+      topics.map(({ topic, isQueue, records, bytes, recordsPerSecond, bytesPerSecond }) => {
+        return [
+          isQueue ? `${topic} (jobs)` : topic,
+          count(records),
+          count(bytes),
+          rate(recordsPerSecond),
+          megabytes(bytesPerSecond),
+        ]
       }),
       output,
     ),
@@ -77,9 +83,10 @@ export function rowsOf(text: string, columns: number | undefined): number {
 export function sampleLines({ timeMs, topics, process }: Sample, isRemote = false): string[] {
   const time = new Date(timeMs).toISOString()
   const lines: string[] = []
-  for (const { topic, records, recordsPerSecond, bytesPerSecond, groups } of topics) {
+  for (const { topic, isQueue, records, recordsPerSecond, bytesPerSecond, groups } of topics) {
+    const [kind, unit] = isQueue ? ['queue', 'jobs'] : ['topic', 'records']
     lines.push(
-      `topic ${topic}: ${count(records)} records, ${rate(recordsPerSecond)} records/s, ${megabytes(bytesPerSecond)} MB/s`,
+      `${kind} ${topic}: ${count(records)} ${unit}, ${rate(recordsPerSecond)} ${unit}/s, ${megabytes(bytesPerSecond)} MB/s`,
     )
     for (const { group, lag, recordsPerSecond } of groups) {
       lines.push(`group ${printable(group)} of ${topic}: lag ${count(lag)}, ${rate(recordsPerSecond)} records/s`)

@@ -17,6 +17,8 @@ export interface Sample {
 
 export interface WatchedTopic {
   topic: string
+  /** Set for a queue. `records` then counts the jobs that it keeps, and `recordsPerSecond` the adds. */
+  isQueue?: true
   records: number
   bytes: number
   /** The rate of acknowledged records. */
@@ -53,9 +55,15 @@ export interface WatchedWriter {
   laneFill: number
 }
 
+/** `added` counts a queue's records since the previous reading, without its entries. */
+interface Jobs {
+  kept: number
+  added: number
+}
+
 interface Reading {
   atMs: number
-  topics: TopicStats[]
+  topics: (TopicStats & { jobs?: Jobs | undefined })[]
   published: PublishedStats | undefined
 }
 
@@ -67,7 +75,7 @@ export async function* watchLog(
   const { topic, intervalMs, signal } = options
   let before: Reading | undefined
   for (;;) {
-    const reading = await takeReading(walrus, topic)
+    const reading = await takeReading(walrus, topic, before)
     yield compare(reading, before)
     before = reading
     try {
@@ -78,12 +86,15 @@ export async function* watchLog(
   }
 }
 
-async function takeReading(walrus: Walrus, only: string | undefined): Promise<Reading> {
+async function takeReading(walrus: Walrus, only: string | undefined, before: Reading | undefined): Promise<Reading> {
   const names = only === undefined ? (await walrus.topics()).map(({ name }) => name) : [only]
-  const topics: TopicStats[] = []
+  const topics: Reading['topics'] = []
   for (const name of names) {
     try {
-      topics.push(await (await existingTopic(walrus, name)).stats())
+      const topic = await existingTopic(walrus, name)
+      const stats = await topic.stats()
+      const then = before?.topics.find((other) => other.topic === name) ?? stats
+      topics.push({ ...stats, jobs: topic.config.owner === 'queue' ? await jobsOf(walrus, stats, then) : undefined })
     } catch (error) {
       // Skip a topic that was deleted after it was listed.
       if (only !== undefined || !isWalrusError(error) || error.code !== 'UNKNOWN_TOPIC') throw error
@@ -92,19 +103,40 @@ async function takeReading(walrus: Walrus, only: string | undefined): Promise<Re
   return { atMs: performance.now(), topics, published: await walrus.publishedStats() }
 }
 
+/** A queue's offsets count its service's entries too, which only a reader skips. */
+async function jobsOf(walrus: Walrus, now: TopicStats, then: TopicStats): Promise<Jobs> {
+  const queue = await walrus.queue(now.topic, { mustExist: true })
+  const [{ first, next: to }] = now.partitions
+  let added = 0
+  for (let from = Math.max(endOf(then.partitions), first); from < to; ) {
+    try {
+      for await (const batch of queue.topic.read({ from, to }))
+        for (const { offset } of batch) [added, from] = [added + 1, offset + 1]
+      break
+    } catch (error) {
+      // The queue has trimmed its log meanwhile.
+      if (!isWalrusError(error) || error.code !== 'OFFSET_OUT_OF_RANGE' || !(error.first! > from)) throw error
+      from = error.first!
+    }
+  }
+  const { isPaused: _isPaused, ...counts } = await queue.counts()
+  return { kept: Object.values(counts).reduce((sum, count) => sum + count), added }
+}
+
 /** Computes the rates between two readings of the statistics. */
 export function compare(reading: Reading, before: Reading | undefined): Sample {
   const seconds = before === undefined ? null : (reading.atMs - before.atMs) / 1000
   const rate = (now: number, then: number | undefined, over = seconds): number | null =>
     then === undefined || over === null || over <= 0 ? null : Math.max(now - then, 0) / over
-  const topics = reading.topics.map(({ topic, records, bytes, partitions, groups }): WatchedTopic => {
+  const topics = reading.topics.map(({ topic, records, bytes, partitions, groups, jobs }): WatchedTopic => {
     const then = before?.topics.find((other) => other.topic === topic)
     const groupsThen = then?.groups ?? []
     return {
       topic,
-      records,
+      ...(jobs && { isQueue: true }),
+      records: jobs?.kept ?? records,
       bytes,
-      recordsPerSecond: rate(endOf(partitions), then && endOf(then.partitions)),
+      recordsPerSecond: jobs ? rate(jobs.added, then && 0) : rate(endOf(partitions), then && endOf(then.partitions)),
       bytesPerSecond: rate(bytes, then?.bytes),
       groups: groups.map((group) => {
         const known = groupsThen.find((other) => other.group === group.group)
