@@ -1,5 +1,5 @@
 // Three workers run jobs of 5 ms, 20 s and 5 minutes through one fault. No job may be lost, and each fault has its own limits on how long
-// the short jobs wait and on which jobs run twice.
+// jobs wait and on which jobs run twice.
 
 import assert from 'node:assert/strict'
 import type { DeliveryContext, Producer, Topic, Walrus } from '@walrus-log/actors'
@@ -24,6 +24,10 @@ const RESTART_MS = 1000
 const SLACK_MS = 3000
 /** The manual's number of crashes after which a record without retries is a dead letter. */
 const CRASHES_MAX = 5
+/** The manual's limit on the later halts of a moving partition, in mean calls. */
+const HALT_CALLS = 4
+/** A kill repeats the runs that have ended this recently, because their commit may have been in flight. */
+const COMMIT_MS = 1000
 
 interface Job {
   ms: number
@@ -45,13 +49,24 @@ interface Worker {
   /** Closes the log, with `deadlineMs` after the consumer, and exits. */
   stop(deadlineMs?: number): Promise<void>
   isOver: boolean
+  /** When it was killed, or has exited. */
+  endMs?: number
 }
+
+/** The time before a run. It begins when the job is sent, or when its previous run is lost. */
+interface Wait {
+  partition: number
+  fromMs: number
+  run: Run
+}
+
+type Period = [fromMs: number, toMs: number]
 
 interface Limits {
   /** For how long jobs are still sent. Default: a minute. */
   lastsMs?: number
-  /** How long a short job may wait for its first start. */
-  waitMs(job: Job): number
+  /** How long a job may wait for a start. */
+  waitMs(wait: Wait): number
   /** The runs that the fault may cost. No other run may be repeated. */
   mayRepeat(run: Run): boolean
   /** How many of one worker's runs may be repeated. Default: `PARALLEL`. */
@@ -59,6 +74,29 @@ interface Limits {
 }
 
 const NO_REPEATS = (): boolean => false
+
+const overMs = ({ startMs, endMs, worker }: Run): number => endMs ?? worker.endMs ?? startMs
+const meanMs = (runs: Run[]): number => runs.reduce((sum, run) => sum + overMs(run) - run.startMs, 0) / runs.length
+
+/** How much of the wait lies in at least `depth` of the periods. */
+function coveredMs({ fromMs, run }: Wait, periods: Period[], depth = 1): number {
+  const timesMs = [fromMs, run.startMs, ...periods.flat().filter((ms) => ms > fromMs && ms < run.startMs)]
+  timesMs.sort((one, other) => one - other)
+  const isCovered = (ms: number): boolean => periods.filter(([from, to]) => from <= ms && ms < to).length >= depth
+  return timesMs.slice(1).reduce((sum, ms, index) => sum + (isCovered(timesMs[index]) ? ms - timesMs[index] : 0), 0)
+}
+
+/** The periods in which a worker has waited for its calls in order to run a suspect, and has then run it alone. */
+function isolations(story: Story): Period[] {
+  return story.jobs
+    .flatMap(({ runs }) => runs.slice(1))
+    .flatMap((suspect): Period[] => {
+      const earlier = story.runsOf(suspect.worker).filter((run) => run !== suspect && run.startMs < overMs(suspect))
+      if (earlier.some((run) => overMs(run) > suspect.startMs)) return []
+      const lastStartMs = Math.max(...earlier.map(({ startMs }) => startMs))
+      return [[earlier.length > 0 ? lastStartMs : suspect.startMs, overMs(suspect)]]
+    })
+}
 
 export const FAULTS = {
   async 'a rolling deploy'(story) {
@@ -73,10 +111,12 @@ export const FAULTS = {
     }
     return {
       lastsMs: LONG_MS / 2,
-      waitMs({ partition, sentMs }) {
-        const heldMs = (heldUntilMs.get(partition) ?? 0) - sentMs
+      waitMs(wait) {
+        const heldMs = (heldUntilMs.get(wait.partition) ?? 0) - wait.fromMs
+        if (heldMs <= 0) return SLACK_MS
         // The jobs that have piled up meanwhile may take all slots.
-        return heldMs > 0 ? heldMs + MEDIUM_MS + SLACK_MS : SLACK_MS
+        const calls = story.runsOf(wait.run.worker).map((run): Period => [run.startMs, overMs(run)])
+        return heldMs + Math.min(coveredMs(wait, calls, PARALLEL), MEDIUM_MS) + SLACK_MS
       },
       mayRepeat: NO_REPEATS,
     }
@@ -111,10 +151,17 @@ export const FAULTS = {
 
   async 'a record that crashes its worker'(story) {
     story.send({ ms: 0, partition: below(story.stage.random, PARTITIONS), isCrashing: true })
+    const crashing = story.jobs.at(-1)!
+    let held: Period[] | undefined
     return {
-      // A suspect runs alone, so its worker first waits for its calls, and then for each suspect. Only an interrupted job can be one.
-      waitMs: () => story.jobs.reduce((sum, { ms, runs }) => sum + (runs.length > 1 ? ms : 0), LONG_MS + SLACK_MS),
-      mayRepeat: ({ worker }) => worker.isOver,
+      waitMs(wait) {
+        held ??= [
+          ...crashing.runs.map(({ startMs }): Period => [startMs, startMs + SESSION_TIMEOUT_MS + SLACK_MS]),
+          ...isolations(story),
+        ]
+        return coveredMs(wait, held) + SLACK_MS
+      },
+      mayRepeat: (run) => run.worker.isOver && overMs(run) > run.worker.endMs! - COMMIT_MS,
     }
   },
 
@@ -154,8 +201,7 @@ async function kill(story: Story, delayMs: number): Promise<Limits> {
   story.kill(victim, delayMs + RESTART_MS)
   return {
     waitMs: () => Math.max(SESSION_TIMEOUT_MS, delayMs) + SLACK_MS,
-    // The last commit may have been in flight.
-    mayRepeat: ({ worker, endMs = killedMs }) => worker === victim && endMs > killedMs - 1000,
+    mayRepeat: ({ worker, endMs = killedMs }) => worker === victim && endMs > killedMs - COMMIT_MS,
   }
 }
 
@@ -233,6 +279,7 @@ export class Story {
     const isDone = ({ runs, isCrashing }: Job): boolean => isCrashing || runs.some(({ endMs }) => endMs !== undefined)
     await this.until('all jobs have run', () => this.jobs.every(isDone))
     await this.#checkLog()
+    await this.#checkShares()
     this.#checkLimits(limits, faultMs)
   }
 
@@ -328,6 +375,7 @@ export class Story {
   #end(worker: Worker): void {
     this.#say(`worker ${this.#workers.indexOf(worker) + 1} has ended`)
     worker.isOver = true
+    worker.endMs = this.stage.nowMs()
     worker.process.kill()
   }
 
@@ -351,36 +399,69 @@ export class Story {
     assert.deepEqual(new Set(done), new Set(ids(false)), 'each healthy job has stored its result')
   }
 
+  /** Sends a job to each partition of the idle group, to see which worker has it. */
+  async #checkShares(): Promise<void> {
+    await this.pass(RESTART_MS + SLACK_MS)
+    for (let partition = 0; partition < PARTITIONS; partition++) this.send({ ms: SHORT_MS, partition })
+    const probes = this.jobs.slice(-PARTITIONS)
+    await this.until('each partition is served', () => probes.every(({ runs }) => runs.length > 0))
+    const shares = this.living.map((worker) => probes.filter(({ runs }) => runs[0].worker === worker).length)
+    assert.deepEqual(shares, new Array(WORKERS).fill(PARTITIONS / WORKERS), `the workers have ${shares} partitions`)
+  }
+
+  runsOf(worker: Worker, partition?: number): Run[] {
+    const jobs = this.jobs.filter((job) => job.partition === (partition ?? job.partition))
+    return jobs.flatMap(({ runs }) => runs.filter((run) => run.worker === worker))
+  }
+
   /**
-   * How long a later halt of a `Drain` may hold the job. One begins when a slow run that outlasted the first halt ends, and
-   * can last until the slow runs that have started beside that one are over. Returns 0 if the job was not sent during one.
+   * Whether a later halt of a `Drain` explains the wait. One begins when a run that outlasted the previous halt ends, while runs that
+   * have started beside it go on. It lasts for at most `HALT_CALLS` mean calls. If those runs end sooner, the partition moves at once,
+   * and otherwise later.
    */
-  #laterHaltMs({ partition, sentMs }: Job, faultMs: number): number {
-    const slow = this.jobs.flatMap((job) => (job.partition === partition && job.ms > SHORT_MS ? job.runs : []))
-    const startedBesideOverdue = ({ worker, startMs }: Run): boolean =>
-      startMs > faultMs + DRAIN_HALT_MS &&
-      slow.some(
-        ({ endMs = 0, ...run }) =>
-          run.worker === worker && startMs <= endMs && endMs <= sentMs + SLACK_MS && run.startMs < startMs,
-      )
-    const endsMs = slow.filter(startedBesideOverdue).map(({ endMs = 0 }) => endMs)
-    const heldMs = Math.max(0, ...endsMs) - sentMs
-    return heldMs > 0 ? heldMs + SLACK_MS : 0
+  #isInLaterHalt({ partition, fromMs, run }: Wait, faultMs: number): boolean {
+    return this.#workers.some((worker) => {
+      const runs = this.runsOf(worker, partition)
+      const isMoved = (afterMs: number): boolean =>
+        this.#workers.some(
+          (other) => other !== worker && this.runsOf(other, partition).some(({ startMs }) => startMs >= afterMs),
+        )
+      return runs.some(({ startMs, endMs: haltMs }) => {
+        if (haltMs === undefined || haltMs > fromMs + SLACK_MS || !isMoved(haltMs)) return false
+        const beside = runs.filter((other) => other.startMs <= haltMs && overMs(other) > haltMs)
+        // The previous halt began between these two times.
+        const earliestMs = Math.max(startMs, faultMs)
+        const latestMs = Math.min(haltMs, ...beside.map((other) => other.startMs)) - DRAIN_HALT_MS
+        if (beside.length === 0 || latestMs < earliestMs) return false
+        const ended = runs.filter((other) => overMs(other) >= earliestMs && overMs(other) <= haltMs)
+        const meansMs = [latestMs, ...ended.map(overMs).filter((ms) => ms < latestMs)].map((sinceMs) =>
+          meanMs(ended.filter((other) => overMs(other) >= sinceMs)),
+        )
+        const expiryMs = haltMs + Math.max(DRAIN_HALT_MS, HALT_CALLS * Math.max(...meansMs))
+        const idleMs = Math.max(...beside.map(overMs))
+        return run.startMs <= Math.min(expiryMs, idleMs) + SLACK_MS && (run.startMs < idleMs || run.worker !== worker)
+      })
+    })
   }
 
   #checkLimits({ waitMs, mayRepeat, repeatsMax = PARALLEL }: Limits, faultMs: number): void {
     const repeatedIn = new Map<Worker, number>()
     const waitsMs: number[] = []
-    for (const [id, job] of this.jobs.entries()) {
-      assert(job.runs.length <= CRASHES_MAX + (job.isCrashing ? 0 : 1), `job ${id} ran ${job.runs.length} times`)
-      const excused = job.runs.length > 1 ? job.runs.filter(mayRepeat) : []
-      assert(job.runs.length - excused.length <= 1, `job ${id} of ${job.ms} ms ran again without a reason`)
+    for (const [id, { ms, partition, sentMs, isCrashing, runs }] of this.jobs.entries()) {
+      assert(runs.length <= CRASHES_MAX + (isCrashing ? 0 : 1), `job ${id} ran ${runs.length} times`)
+      const excused = runs.length > 1 ? runs.filter(mayRepeat) : []
+      assert(runs.length - excused.length <= 1, `job ${id} of ${ms} ms ran again without a reason`)
       for (const { worker } of excused) repeatedIn.set(worker, (repeatedIn.get(worker) ?? 0) + 1)
-      if (job.ms !== SHORT_MS) continue
-      const waitedMs = Math.round(job.runs[0].startMs - job.sentMs)
-      const limitMs = Math.max(waitMs(job), this.#laterHaltMs(job, faultMs))
-      assert(waitedMs <= limitMs, `job ${id} of 5 ms waited for ${waitedMs} ms in partition ${job.partition}`)
-      waitsMs.push(waitedMs)
+      let fromMs = sentMs
+      for (const run of runs) {
+        const wait = { partition, fromMs, run }
+        const waitedMs = Math.round(run.startMs - fromMs)
+        const isAllowed = waitedMs <= waitMs(wait) || this.#isInLaterHalt(wait, faultMs)
+        assert(isAllowed, `job ${id} of ${ms} ms waited for ${waitedMs} ms in partition ${partition}`)
+        if (ms === SHORT_MS && run === runs[0]) waitsMs.push(waitedMs)
+        if (run.endMs !== undefined) break
+        fromMs = Math.max(run.startMs, run.worker.endMs ?? faultMs)
+      }
     }
     for (const count of repeatedIn.values()) assert(count <= repeatsMax, `${count} runs of one worker were repeated`)
     waitsMs.sort((one, other) => one - other)
