@@ -262,6 +262,7 @@ export class Cutter {
       return action()
     } catch (error) {
       partition.noteChange('all')
+      if (isDamage(error)) partition.noteDamage()
       const topic = this.#topicOf(parsePartitionPath(partition.path).topic)
       this.#dirty.add(topic)
       throw this.#blame(topic, error, probe)
@@ -350,7 +351,9 @@ export class Cutter {
     if (file.bytesNew > 0) this.#guarded(partition, () => files.maybePin(file.source))
     const read = (position: number, into: Uint8Array): void => {
       const { length } = into
-      const probe = (): void => void file.read(position, Buffer.allocUnsafe(length))
+      const probe = (): void => {
+        if (!partition.isNewlyTrimmed(file)) void file.read(position, Buffer.allocUnsafe(length))
+      }
       this.#guarded(partition, () => file.read(position, into), probe)
       if (position + into.length === file.bytes) files.unpin(file.source)
       this.#onRead(into.length)

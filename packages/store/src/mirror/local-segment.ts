@@ -86,6 +86,14 @@ export function damagedSegmentError(file: string, position: number, offset?: num
   )
 }
 
+export function missingSegmentError(directory: string, offset: number, offsetEnd: number): WalrusError {
+  return new WalrusError(
+    'SEGMENT_CORRUPT',
+    `${directory} lacks the segment with the offsets from ${offset} up to ${offsetEnd}, so nothing more of its topic is uploaded; the object store keeps what it has. Put the file back, or trim the partition before offset ${offsetEnd}`,
+    { file: directory, offset },
+  )
+}
+
 /** Returns undefined if the segment's header is not written yet, or was torn by a crash. Throws `SEGMENT_CORRUPT`, `outdatedError` or `ENOENT`. */
 export function inspectSegment(folder: PartitionFolder, baseOffset: number): LocalSegment | undefined {
   const name = segmentFileName(baseOffset)

@@ -3,6 +3,7 @@ import {
   basesWithSuffix,
   type FileSystem,
   fileBytes,
+  indexFileName,
   loadState,
   PRODUCERS_SUFFIX,
   producersFileName,
@@ -20,6 +21,7 @@ import {
   inspectSegment,
   type LocalFile,
   type LocalSegment,
+  missingSegmentError,
   type PartitionFolder,
   readCompanion,
 } from './local-segment.js'
@@ -49,7 +51,8 @@ const NO_FILES: ReadonlyMap<string, StoredFile> = new Map()
  * and compaction in a plan depends only on records in the cut. Successful commits are not recorded here: work stays pending until a later
  * plan finds it in the manifest.
  *
- * Invariants: `#segments` is in ascending order; a segment that is not in `#pending` is sealed, both locally and in the bucket.
+ * Invariants: `#segments` is in ascending order; a segment that is not in `#pending` is sealed, both locally and in the bucket; a plan
+ * leaves no hole after the first offset.
  */
 export class MirroredPartition {
   readonly path: string
@@ -73,6 +76,8 @@ export class MirroredPartition {
   #awaitsRecovery = false
   /** Whether the last scan found any segment file, even one whose header was lost in a power failure. */
   #hasSegmentFiles = false
+  /** Whether damage was found since the last scan. */
+  #isDamaged = false
   #lagCache = { from: -1, to: -1, bytes: 0 }
 
   constructor(
@@ -94,6 +99,16 @@ export class MirroredPartition {
     else if (rewritten !== undefined && this.#rewritten !== 'all') this.#rewritten.add(rewritten)
   }
 
+  noteDamage(): void {
+    this.#isDamaged = true
+  }
+
+  /** Whether the partition has been trimmed into or past the file since the last scan. */
+  isNewlyTrimmed({ name }: FileName): boolean {
+    const { offsetFirst } = loadState(this.#fs, this.#directory)
+    return offsetFirst > Math.max(this.#begin.offsetFirst, Number.parseInt(name, 10))
+  }
+
   /** Call this when the partition was opened or closed. Recovery may have truncated it, so all cached state is invalid. */
   noteRecovery(): void {
     this.noteChange('all')
@@ -106,7 +121,7 @@ export class MirroredPartition {
     if (!this.#needsScan) return
     const folder = this.#folder()
     const names = this.#fs.exists(this.#directory) ? this.#fs.list(this.#directory) : []
-    const bases = segmentBases(names)
+    const bases = this.#basesToMirror(names)
     const segments: LocalSegment[] = []
     let isAll = this.#rewritten === 'all'
     // Scan newest first, the reverse of compaction's order, so that we never see a deleted record after its tombstone has been removed.
@@ -140,6 +155,23 @@ export class MirroredPartition {
     this.#rewritten = new Set()
     this.#needsScan = false
     this.#needsSweep = true
+    this.#isDamaged = false
+  }
+
+  /**
+   * A trim leaves the last full segment on the disk. After damage, such segments count as removed, so that the trim ends the damage. They
+   * also stay out of a bucket that begins after them.
+   */
+  #basesToMirror(names: readonly string[]): number[] {
+    const bases = segmentBases(names)
+    const stored = this.#stored()
+    const baseStored = segmentBases([...(stored?.files.keys() ?? [])])[0] ?? stored?.next ?? 0
+    const baseMax = this.#isDamaged ? Infinity : baseStored
+    if (bases.length < 2 || bases[1] > baseMax) return bases
+    const { offsetFirst } = loadState(this.#fs, this.#directory)
+    const count = bases.findLastIndex((base) => base <= Math.min(offsetFirst, baseMax))
+    // Only a sealed segment leaves the producers' sequences behind.
+    return count > 0 && names.includes(indexFileName(bases[count - 1])) ? bases.slice(count) : bases
   }
 
   /** The end of a closed partition's last complete batch, which is where the next open will resume. Call `scan` first. */
@@ -187,10 +219,14 @@ export class MirroredPartition {
     const ends = new Map<number, number>()
     const bases = [...this.#pending.keys()].filter((base) => base < end.offset).sort((left, right) => left - right)
     let isSealDue = false
+    let covered = Math.max(this.#begin.offsetFirst, stored?.next ?? 0)
     for (const base of bases) {
+      if (base > covered) throw missingSegmentError(this.#directory, covered, base)
       ends.set(base, this.#planSegment(base, end, changes))
+      covered = Math.max(covered, ends.get(base)!)
       isSealDue ||= base < end.baseOffset && this.#pending.has(base)
     }
+    if (end.offset > covered) throw missingSegmentError(this.#directory, covered, end.offset)
     if (this.#needsSweep) this.#needsSweep = this.#sweep(end, ends, changes)
     const offsets = partitionOffsets(this.path, { ...this.#begin, ...end })
     if (offsets.first !== stored?.first || offsets.next !== stored.next || offsets.meta !== stored.meta)

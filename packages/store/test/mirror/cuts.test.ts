@@ -2,6 +2,7 @@ import path from 'node:path'
 import {
   CURSOR_TOPIC,
   indexFileName,
+  producersFileName,
   publishFile,
   readWholeFile,
   SCHEDULE_TOPIC,
@@ -9,7 +10,7 @@ import {
   segmentFileName,
 } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { MirroredHost, restore, valuesOf, World } from './mirrored-host.js'
+import { EVERY_MS, MirroredHost, restore, valuesOf, World } from './mirrored-host.js'
 import { DIRECTORY, type SimulatedPartition } from './simulated-log.js'
 
 async function started(): Promise<{ world: World; host: MirroredHost }> {
@@ -290,6 +291,48 @@ describe('damage on the disk', () => {
     await host.stored()
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
     expect(valuesOf(await world.restore(), 'events')).toHaveLength(2)
+  })
+
+  test.each(['damaged', 'missing'])(
+    'ends with a trim past the last full segment, which is %s, and stays ended after a restart',
+    async (kind) => {
+      const { world, host } = await started()
+      const [events] = host.log.topic('events', { segmentEntries: 2 })
+      const producer = host.log.openProducer('events')
+      await host.stored()
+      for (const value of numbers(0, 7)) {
+        events.write([{ key: null, value }], producer)
+        events.acknowledge()
+      }
+      events.seal()
+      if (kind === 'damaged') flip(host, events, segmentFileName(4), 100)
+      else host.disk.remove(path.join(events.directory, segmentFileName(4)))
+      await expect(host.stored()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+      events.trim(6)
+      await host.stored()
+      expect(valuesOf(await world.restore(), 'events')).toEqual(['6'])
+      const next = await reopened(world, host)
+      await next.stored()
+      expect(next.events).toEqual([])
+      const names = [...next.writer.manifest.partitions.get('events/0')!.files.keys()]
+      expect(names.sort()).toEqual([producersFileName(4), segmentFileName(6)])
+    },
+  )
+
+  test.each([0, 2, 4])('leaves no hole in the bucket while segment %i is missing', async (base) => {
+    const { world, host } = await started()
+    const [events] = host.log.topic('events', { segmentEntries: 2 })
+    events.append('0')
+    await host.stored()
+    appendEach(events, numbers(1, 7))
+    const [file, aside] = [segmentFileName(base), 'aside'].map((name) => path.join(events.directory, name))
+    host.disk.rename(file, aside)
+    await expect(host.stored()).rejects.toThrow(`trim the partition before offset ${base + 2}`)
+    expect(valuesOf(await world.restore(), 'events')).toEqual(['0'])
+    host.disk.rename(aside, file)
+    await world.time.pass(2 * EVERY_MS)
+    expect(valuesOf(await world.restore(), 'events')).toEqual(numbers(0, 7))
+    expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
   })
 
   test.each([

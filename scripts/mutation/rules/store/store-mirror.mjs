@@ -37,6 +37,16 @@ export const STORE_MIRROR_RULES = [
     '«(this.#baseLast ?? -1) <= baseOffset»',
     'true',
   ]),
+  inCuts('leaves no hole in the bucket', 'a missing segment holds back its topic', [
+    'mirror/mirrored-partition',
+    'if («base > covered»)',
+    'false',
+  ]),
+  inCuts('a trim past the last full segment', 'a trim ends damage in a segment that stays on the disk', [
+    'mirror/cutter',
+    '«partition.noteDamage()»',
+    'undefined',
+  ]),
   inCuts('replaces a topic that was deleted and recreated', 'a topic is identified by its creation time', [
     'mirror/mirrored-topic',
     '«this.#storedIdentity()?.createdMs === this.createdMs»',
