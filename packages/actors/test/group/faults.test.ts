@@ -94,6 +94,19 @@ test('a cursor that is before the first offset is moved to that offset and an ev
   ])
 })
 
+test('a first segment that goes missing is not taken for a trim, and is read once it is back', async () => {
+  const directory = temporaryDirectory()
+  const walrus = await openLog(directory)
+  const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentEntries: 1 })
+  for (const value of ['0', '1', '2']) await topic.append(value)
+  const file = path.join(directory, 'default', 't', '0', `${'0'.repeat(20)}.log`)
+  fs.renameSync(file, `${directory}/aside`)
+  const consumer = topic.consumer('g')
+  expect(await errorOf(consumer.read())).toMatchObject({ code: 'SEGMENT_CORRUPT', offset: 0 })
+  fs.renameSync(`${directory}/aside`, file)
+  expect((await consumer.read())[0].value).toBe('0')
+})
+
 test('a corrupt cursor log causes consumers to fail, but not producers', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)

@@ -1,5 +1,15 @@
 import path from 'node:path'
-import { type FileSystem, type ReadFill, SegmentReader, TopicStore } from '@walrus-log/core'
+import {
+  type FileSystem,
+  isWalrusError,
+  loadState,
+  type ReadFill,
+  SegmentReader,
+  STATE_FILE,
+  TopicStore,
+  verifyCommand,
+  WalrusError,
+} from '@walrus-log/core'
 import { deletedTopicError } from './errors.js'
 
 /** Where a partition's files are, and how to read them. */
@@ -14,7 +24,32 @@ export interface PartitionFiles {
   createdMs?: number | undefined
 }
 
-class ClosingReader extends SegmentReader {
+/** Tells a missing first segment from a trimmed one, whose records a caller may skip. A trim records its offset before it removes a file. */
+class RetainedReader extends SegmentReader {
+  readonly #fs: FileSystem
+  readonly #directory: string
+
+  constructor(...args: ConstructorParameters<typeof SegmentReader>) {
+    super(...args)
+    this.#fs = args[0]
+    this.#directory = args[1]
+  }
+
+  override locateSegment(offset: number): ReturnType<SegmentReader['locateSegment']> {
+    try {
+      return super.locateSegment(offset)
+    } catch (error) {
+      const directory = this.#directory
+      const first = isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE' ? error.first! : 0
+      if (offset >= first || !this.#fs.exists(path.join(directory, STATE_FILE))) throw error
+      if (offset < loadState(this.#fs, directory).offsetFirst) throw error
+      const message = `${directory} lacks the offsets from ${offset} up to ${first}, which were not trimmed; put the missing segment back, or close the log and run '${verifyCommand(directory, 'partition')}'`
+      throw new WalrusError('SEGMENT_CORRUPT', message, { file: directory, offset })
+    }
+  }
+}
+
+class ClosingReader extends RetainedReader {
   override fill(...args: Parameters<SegmentReader['fill']>): ReadFill {
     try {
       return super.fill(...args)
@@ -25,12 +60,12 @@ class ClosingReader extends SegmentReader {
 }
 
 /** For a reader that is kept between reads. On Windows its open file would block compaction, compression and the topic's deletion. */
-export const KeptReader: typeof SegmentReader = process.platform === 'win32' ? ClosingReader : SegmentReader
+export const KeptReader: typeof SegmentReader = process.platform === 'win32' ? ClosingReader : RetainedReader
 
 export function segmentReaderOf(
   fs: FileSystem,
   { directory, skip, createdMs }: PartitionFiles,
-  Reader = SegmentReader,
+  Reader: typeof SegmentReader = RetainedReader,
 ): SegmentReader {
   if (createdMs === undefined) return new Reader(fs, directory, { skip })
   const { dir, base: topic } = path.parse(path.dirname(directory))
