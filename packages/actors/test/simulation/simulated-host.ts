@@ -45,6 +45,8 @@ import '#actors/log/schedule/scheduler.js'
 /** Each subfolder of this folder is a simulated disk. */
 export const DISKS = path.resolve('/simulated')
 const SYNC_MS_MAX = 10
+/** How long a round of syncs takes. A story may `replace` it. */
+export const syncs = { delayMs: (): number => Math.random() * SYNC_MS_MAX }
 /** The writer loop and the sync loop also run at this interval, so that they can do their periodic work. */
 const TURN_MS = 1000
 const FILE_CALLS = [
@@ -219,7 +221,7 @@ export class SimulatedHosts {
           throw new Error('deadlock: the writer is waiting, and the sync loop has no work')
       return 'ok'
     }
-    runWhenRung(memory, writerAt(writer) + WRITER_DOORBELL_AT, 1, () => {
+    runWhenRung(memory, writerAt(writer) + WRITER_DOORBELL_AT, Math.random, () => {
       if (hasEnded) return
       const restore = replace(Atomics, 'wait', wait as never)
       try {
@@ -232,7 +234,8 @@ export class SimulatedHosts {
       for (let got = receiveMessageOnPort(toWriter); got; got = receiveMessageOnPort(toWriter))
         writerPort.postMessage(got.message)
     })
-    runWhenRung(memory, syncThreadAt(writer, 0) + SYNC_DOORBELL_AT, SYNC_MS_MAX, () => {
+    const syncMs = (): number => syncs.delayMs()
+    runWhenRung(memory, syncThreadAt(writer, 0) + SYNC_DOORBELL_AT, syncMs, () => {
       if (hasSyncEnded) return
       while (sync.turn());
       hasSyncEnded = sync.isStopping
@@ -244,7 +247,7 @@ export class SimulatedHosts {
   }
 }
 
-function runWhenRung({ words }: SharedMemory, at: number, delayMsMax: number, run: () => void): void {
+function runWhenRung({ words }: SharedMemory, at: number, delayMs: () => number, run: () => void): void {
   let isDue = false
   const poll = (): boolean => {
     if (isDue) return true
@@ -252,7 +255,7 @@ function runWhenRung({ words }: SharedMemory, at: number, delayMsMax: number, ru
     setTimeout(() => {
       isDue = false
       run()
-    }, Math.random() * delayMsMax)
+    }, delayMs())
     return true
   }
   new EventedDoorbell(words, at).listen({ poll })
