@@ -70,7 +70,7 @@ import { AppendBatcher } from './append-batching.js'
 import { FollowerReads } from './follower-reads.js'
 import { Heartbeats } from './heartbeats.js'
 import { LeaderCache, type PartitionRef } from './leader-cache.js'
-import { isTransient, type NodeCall, NodeConnections, tooOldError } from './node-connections.js'
+import { isTransient, type NodeCall, NodeConnections, tooOldError, type Via } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
 import { needingQueues, QueueCalls } from './queue-calls.js'
 import { mayChangeTopic } from './topic-changes.js'
@@ -90,7 +90,7 @@ const WITHOUT_FOLLOW_MS = 60_000
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
 
 /** See `NodeCall` for `features`. */
-type Call<Result> = (node: Remote<NodeCalls>, key: string, features: readonly string[]) => Promise<Result>
+type Call<Result> = (node: Remote<NodeCalls>, key: string, features: readonly string[], via: Via) => Promise<Result>
 
 /** The data that a thread needs to create a `ClusterDestination`. */
 export interface DestinationData {
@@ -154,7 +154,7 @@ export class ClusterDestination implements Destination, ClusterCalls {
     this.#appends = new AppendBatcher(machine, this.#connections, this.#leaders)
     this.#followerReads = new FollowerReads(machine)
     this.#reads = new OpenReads(machine, this.#leaders)
-    this.#queues = new QueueCalls((...args) => this.#callLeader(...args), timeoutMs)
+    this.#queues = new QueueCalls(machine, (...args) => this.#callLeader(...args), timeoutMs)
   }
 
   missing(): readonly number[] {
@@ -346,7 +346,7 @@ export class ClusterDestination implements Destination, ClusterCalls {
     const followers = known?.followers.filter((node) => this.#connections.isConnected(node, true)) ?? []
     if (known === undefined || followers.length === 0) return undefined
     return this.#connections
-      .ask(followers[turn % followers.length], (node, features) => call(node, known.key, features), true)
+      .ask(followers[turn % followers.length], (node, features, via) => call(node, known.key, features, via), true)
       .catch(() => undefined)
   }
 
@@ -572,7 +572,7 @@ export class ClusterDestination implements Destination, ClusterCalls {
     return this.#retry(options, async (onProgress) => {
       const { key, holder: leaderId } = known ?? (await this.#leaders.refresh(partition))
       known = undefined
-      const send: NodeCall<Result> = (leader, features) => call(leader, key, features)
+      const send: NodeCall<Result> = (leader, features, via) => call(leader, key, features, via)
       const answer = this.#connections.ask(leaderId, send, isLoad, onProgress)
       if (options.isRead !== true) return answer
       return this.#reads.watch(partition, leaderId, answer, (leader) => {

@@ -8,7 +8,7 @@ import type { CallOptions, OpenCalls } from '../net/calls/open-calls.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Links, LinksOptions } from '../net/links.js'
 import { OPENING } from '../net/wire/binary-protocol.js'
-import type { Address } from '../net/wire/messages.js'
+import type { Address, Hello } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
 /** How long a call may make no progress. This is longer than a node's own timeout, so no answer can be expected after that. */
@@ -21,7 +21,14 @@ const GONE_MS = 3000
 const TRANSIENT = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
 
 /** `features` are those of the node's greeting. They tell the releases from 0.3.0 to 0.6.0 apart, which all speak one protocol version. */
-export type NodeCall<Result> = (node: Remote<NodeCalls>, features: readonly string[]) => Promise<Result>
+export type NodeCall<Result> = (node: Remote<NodeCalls>, features: readonly string[], via: Via) => Promise<Result>
+
+/** The connection of a call. Each connection has its own `greeting` object. */
+export interface Via {
+  greeting: Hello
+  /** At this end. */
+  port: number | undefined
+}
 
 export const isTransient = (error: unknown): boolean => TRANSIENT.test(systemErrorCode(error))
 
@@ -104,8 +111,8 @@ export class NodeConnections {
     if (!this.isConnected(node, isLoad)) throw notConnectedError(`there is no connection to node ${node}`)
     this.#open++
     try {
-      const features = featuresOfGreeting(this.#links.greetingOf(node, isLoad))
-      return await call(this.#links.to(node, ASK_MS, isLoad, onProgress), features)
+      const via = { greeting: this.#links.greetingOf(node, isLoad), port: this.#links.portOf(node, isLoad) }
+      return await call(this.#links.to(node, ASK_MS, isLoad, onProgress), featuresOfGreeting(via.greeting), via)
     } finally {
       this.#open--
     }

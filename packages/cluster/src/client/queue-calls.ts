@@ -1,16 +1,29 @@
 import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
-import { type Remote, systemErrorCode } from '@walrus-log/core'
+import { type Clock, type Remote, systemErrorCode, type Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
-import type { NodeCalls } from '../net/calls/node-calls.js'
+import { type NodeCalls, POLLS_MAX } from '../net/calls/node-calls.js'
+import type { Hello } from '../net/wire/messages.js'
 import type { PartitionRef } from './leader-cache.js'
-import { tooOldError } from './node-connections.js'
+import { tooOldError, type Via } from './node-connections.js'
 
 /** A queue's service holds a `result` for less than this. */
 const RESULT_MS = 6000
-/** A node stops reading a connection at about 12,000 unanswered calls, so more waits for results could block the reports that they wait for. */
+/** How many waits for results are sent although their node may stop reading. More could block the reports that they wait for. */
 const RESULTS_MAX = 4096
+/** Not an answer: the wait must be one of those. */
+const NEEDS_TURN = Symbol('needs a turn')
+/** The pause between the probes of a connection on which takes wait. */
+const PROBE_MS = 5000
 
-type Attempt = (leader: Remote<NodeCalls>, key: string, features: readonly string[]) => Promise<unknown>
+type Attempt = (leader: Remote<NodeCalls>, key: string, features: readonly string[], via: Via) => Promise<unknown>
+type Send = (leader: Remote<NodeCalls>, via: Via) => Promise<unknown>
+
+/** The takes that wait on one connection. */
+interface Takes {
+  count: number
+  /** Set until the next probe has been answered. */
+  probe: Timer | undefined
+}
 
 type CallLeader = (
   partition: PartitionRef,
@@ -19,17 +32,21 @@ type CallLeader = (
   isLoad: boolean,
 ) => Promise<unknown>
 
-/** Sends the requests of queues to their leaders. A worker's polls have no time limit: they move on if the lease does, or the node is silent. */
+/** Sends the requests of queues to their leaders. A worker's polls have no time limit: they move on if the lease does, or their connection is silent. */
 export class QueueCalls {
+  readonly #clock: Pick<Clock, 'after'>
   readonly #callLeader: CallLeader
   readonly #timeoutMs: number
   /** The takes, heartbeats and waits for results that are still wanted, with the ids of their workers or callers. */
   readonly #polls = new Map<QueueRequest, number>()
+  /** By the greeting of their connection. */
+  readonly #takes = new WeakMap<Hello, Takes>()
   #results = 0
   /** The waits for results beyond `RESULTS_MAX`, in order. */
   readonly #turns = new Set<() => void>()
 
-  constructor(callLeader: CallLeader, timeoutMs: number) {
+  constructor(clock: Pick<Clock, 'after'>, callLeader: CallLeader, timeoutMs: number) {
+    this.#clock = clock
     this.#callLeader = callLeader
     this.#timeoutMs = timeoutMs
   }
@@ -39,10 +56,13 @@ export class QueueCalls {
       case 'take':
       case 'beat':
         this.#polls.set(request, request.worker)
-        return this.#poll(request, Number.POSITIVE_INFINITY, null)
+        return this.#poll(request, Number.POSITIVE_INFINITY, null, (leader, via) => {
+          const answer = leader.queue({ ...request, port: via.port })
+          return request.op === 'take' ? this.#probing(leader, via, answer) : answer
+        }).finally(() => this.#polls.delete(request))
       case 'result':
         this.#polls.set(request, request.caller)
-        return this.#awaitResult(request)
+        return this.#awaitResult(request).finally(() => this.#polls.delete(request))
       case 'leave':
       case 'forget':
         this.#endPolls(request.op === 'leave' ? request.worker : request.caller)
@@ -58,11 +78,37 @@ export class QueueCalls {
     for (const [request, sender] of this.#polls) if (sender === id) this.#polls.delete(request)
   }
 
+  /** Pings use the other connection, so nothing else notices if only this one stalls. A probe that times out resets it, and the takes are repeated. */
+  async #probing(leader: Remote<NodeCalls>, { greeting }: Via, answer: Promise<unknown>): Promise<unknown> {
+    const takes = this.#takes.get(greeting) ?? { count: 0, probe: undefined }
+    this.#takes.set(greeting, takes)
+    const probeLater = (): void => {
+      takes.probe = undefined
+      if (takes.count === 0) return
+      takes.probe = this.#clock.after(PROBE_MS, () =>
+        takes.count === 0 ? probeLater() : void leader.probe().then(probeLater, probeLater),
+      )
+    }
+    takes.count++
+    if (takes.probe === undefined) probeLater()
+    try {
+      return await answer
+    } finally {
+      takes.count--
+    }
+  }
+
   async #awaitResult(request: QueueRequest): Promise<unknown> {
+    const timeoutMs = this.#timeoutMs + RESULT_MS
+    const isAmongFew = this.#polls.size <= POLLS_MAX
+    const answer = await this.#poll(request, timeoutMs, 'again', async (leader, { greeting }) =>
+      isAmongFew && greeting.readsPastPolls ? leader.queue(request) : NEEDS_TURN,
+    )
+    if (answer !== NEEDS_TURN) return answer
     if (this.#results < RESULTS_MAX) this.#results++
     else await new Promise<void>((resolve) => this.#turns.add(resolve))
     try {
-      return await this.#poll(request, this.#timeoutMs + RESULT_MS, 'again')
+      return await this.#poll(request, timeoutMs, 'again', (leader) => leader.queue(request))
     } finally {
       const [next] = this.#turns
       if (this.#turns.delete(next)) next()
@@ -71,19 +117,18 @@ export class QueueCalls {
   }
 
   /** Resolves to `ended` if the poll is no longer wanted. */
-  #poll(request: QueueRequest, timeoutMs: number, ended: unknown): Promise<unknown> {
-    const call = async (leader: Remote<NodeCalls>) => (this.#polls.has(request) ? leader.queue(request) : ended)
-    return this.#send(request, timeoutMs, call).finally(() => this.#polls.delete(request))
+  #poll(request: QueueRequest, timeoutMs: number, ended: unknown, send: Send): Promise<unknown> {
+    return this.#send(request, timeoutMs, async (leader, via) => (this.#polls.has(request) ? send(leader, via) : ended))
   }
 
   #send(
     request: QueueRequest,
     timeoutMs: number,
-    call = async (leader: Remote<NodeCalls>) => leader.queue(request),
+    send: Send = async (leader) => leader.queue(request),
   ): Promise<unknown> {
     const { op, topic, createdMs } = request
     const options = { what: `a call of queue ${topic}`, isChange: isQueueChange(request), timeoutMs }
-    const attempt: Attempt = (leader, _key, features) => needingQueues(call(leader), features)
+    const attempt: Attempt = (leader, _key, features, via) => needingQueues(send(leader, via), features)
     // A heartbeat must not wait behind records.
     return this.#callLeader({ topic, createdMs, partition: 0 }, attempt, options, op !== 'beat')
   }

@@ -1,6 +1,7 @@
 // The binary protocol connections of clients and commands to this node, with their memory limits and backpressure.
 
 import type { Socket } from 'node:net'
+import { isQueuePoll, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import {
   type AnswerMessage,
   answerCall,
@@ -17,7 +18,7 @@ import type { Authenticator } from '../security/authenticator.js'
 import { type AdmittedConnection, GREETING_BYTES_MAX } from './access/admission.js'
 import { authenticateClient, mayKnowPartition, nameOfCaller } from './access/client-authentication.js'
 import { type AppendManyArguments, checkAppendMany, runAppendMany } from './calls/append-many.js'
-import type { CallSource, FollowResult } from './calls/node-calls.js'
+import { type CallSource, type FollowResult, POLL_BYTES_MAX } from './calls/node-calls.js'
 import { unpackArguments } from './calls/packed-batches.js'
 import { errorForClient } from './client-errors.js'
 import { versionRefusal, WRONG_KEY } from './links.js'
@@ -84,7 +85,7 @@ export class ClientConnections {
   #bytes = 0
 
   constructor(options: ClientConnectionsOptions) {
-    this.#options = { ...LIMITS, ...options }
+    this.#options = { ...LIMITS, ...options, hello: () => ({ ...options.hello(), readsPastPolls: true }) }
   }
 
   /** The bytes in flight across all connections. */
@@ -133,6 +134,10 @@ class BinaryConnection implements CallSource {
   /** Bytes in flight. */
   bytes = 0
   readonly onClosed = new Set<() => void>()
+  readonly port: number | undefined
+  wasHungUp = false
+  /** The part of `bytes` that belongs to polls of queues. They may wait for a later call on this connection, so they must not keep it from being read. */
+  #pollBytes = 0
   readonly #incoming: Admittance
   readonly #socket: Socket
   readonly #options: ClientConnectionsOptions & ClientLimits
@@ -165,6 +170,7 @@ class BinaryConnection implements CallSource {
     const { machine, stallMs } = options
     this.#incoming = incoming
     this.#socket = socket
+    this.port = socket.remotePort
     this.#options = options
     this.#onCount = onCount
     this.#inflow = new Inflow(machine)
@@ -172,6 +178,9 @@ class BinaryConnection implements CallSource {
     this.#timer = machine.after(stallMs, () => this.#checkStalled())
     this.#writes = new GatheredWrites(machine, socket)
     if (!this.#greetsLast) socket.write(encodeMessage(options.hello()))
+    socket.prependListener('end', () => {
+      this.wasHungUp = !socket.writableEnded
+    })
     socket.on('data', (chunk: Buffer) => {
       this.#lastContactMs = machine.nowMs()
       // Save the length first, because reading may free the chunk.
@@ -216,6 +225,11 @@ class BinaryConnection implements CallSource {
     this.#onCount(bytes)
   }
 
+  /** The bytes in flight that count towards `bytesMax`. */
+  get #pressingBytes(): number {
+    return this.bytes - Math.min(this.#pollBytes, POLL_BYTES_MAX)
+  }
+
   /** Processes buffered frames until the in-flight limit is reached. */
   #read(): void {
     if (this.#isReading) return
@@ -223,7 +237,7 @@ class BinaryConnection implements CallSource {
     try {
       let isFull = false
       while (!this.#isOver && this.#socket.writable) {
-        isFull = this.#stage === 'authenticating' || this.bytes - this.#unreadBytes >= this.#options.bytesMax
+        isFull = this.#stage === 'authenticating' || this.#pressingBytes - this.#unreadBytes >= this.#options.bytesMax
         const body = isFull ? undefined : this.#frames.next()
         if (body === undefined) break
         if (body === 'refused' && this.#stage === 'new') return this.#incoming.refuse('oversized')
@@ -260,6 +274,8 @@ class BinaryConnection implements CallSource {
     const isAppend = name === 'appendAll' || name === 'append'
     if (isAppend) this.#appends?.set(id, [args[0]])
     if ((isAppend || name === 'read') && typeof args[0] === 'string') this.#announce(args[0])
+    const pollBytes = name === 'queue' && isQueuePoll(Object(args[0]) as QueueRequest) ? frameBytes + waitingBytes : 0
+    this.#pollBytes += pollBytes
     this.#count(waitingBytes)
     const run = (): unknown => {
       const unpacked = unpackArguments(name, args, (bytes) => {
@@ -271,9 +287,10 @@ class BinaryConnection implements CallSource {
     answerCall({ run }, ['call', id, 'run', []], (answer) => {
       const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
       this.#appends?.delete(id)
+      this.#pollBytes -= pollBytes
       if (batches !== null) requireFitting(batches)
       // No room is reserved for the batches of a `follow`, so they are omitted if the connection is at its limit.
-      if (name === 'follow' && answer[0] === 'answer' && this.bytes >= this.#options.bytesMax)
+      if (name === 'follow' && answer[0] === 'answer' && this.#pressingBytes >= this.#options.bytesMax)
         delete (answer[2] as FollowResult).batches
       this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, isAppend, batches)
       freeBytes(batches?.bytes)

@@ -374,6 +374,11 @@ export class Links {
     return this.#greeted.get(this.#channels.get(node)![Number(isLoad)].link!)!
   }
 
+  /** This end's port of a connection that `isConnected`. */
+  portOf(node: number, isLoad = false): number | undefined {
+    return this.#channels.get(node)![Number(isLoad)].link!.connection!.socket.localPort
+  }
+
   /** Whether a call could be sent now. */
   isConnected(node: number, isLoad = false): boolean {
     return this.#channels.get(node)?.[Number(isLoad)].link?.isReady === true

@@ -7,6 +7,7 @@ import { Cluster } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
+import { expectJobsWhileBlocked } from '../../../actors/test/queue/blocked-opener.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { until } from './node-processes.js'
 
@@ -47,6 +48,22 @@ test("a single host's queue cannot be restored as a topic, but a cluster adopts 
   await jobs.resume()
   jobs.work((input) => input)
   expect([await jobs.result('done'), await jobs.result('waiting')]).toEqual(['first', 'second'])
+})
+
+test("another thread of a cluster's client adds and runs jobs while the first is blocked", {
+  tags: 'deep',
+}, async () => {
+  // This node has a thread of its own.
+  const walrus = await Cluster.join({
+    nodeId: 1,
+    dataDir: temporaryDirectory(),
+    raftHost: HOST,
+    raftPort: 0,
+    clientHost: HOST,
+    clientPort: 0,
+  })
+  onTestFinished(() => walrus.close())
+  await expectJobsWhileBlocked(walrus)
 })
 
 test('the largest input is copied forward on a data thread, and runs under the next leader', {

@@ -48,6 +48,8 @@ export class SimulatedNet {
   readonly walled = new Set<number>()
   /** Hosts whose firewall allows only the main ports. It refuses connections to thread ports, or drops their packets. */
   readonly closedThreadPorts = new Map<number, 'refuses' | 'drops'>()
+  /** Hosts whose connections pass through a proxy, so that the other end sees another port. */
+  readonly proxied = new Set<number>()
   /** Counts the chunks that reached thread ports from nodes and from clients, and the times that a firewall blocked such a port. */
   readonly atThreadPorts = { fromNodes: 0, fromClients: 0, stopped: 0 }
   delayMsMax = 5
@@ -68,6 +70,7 @@ export class SimulatedNet {
   readonly random: Random
   readonly #listeners = new Map<string, Listener>()
   #ports = 0
+  #dials = 0
   readonly #sockets = new Set<SimulatedSocket>()
 
   constructor(clock: VirtualClock, random: Random) {
@@ -97,6 +100,7 @@ export class SimulatedNet {
   of(owner: Owner): NodeMachine['net'] {
     const connect = ({ host, port }: Address): Socket => {
       const socket = new SimulatedSocket(this, owner)
+      socket.localPort = ++this.#dials
       this.#sockets.add(socket)
       this.#connect(socket, `${host}:${port}`, RETRANSMIT_MS_MIN)
       return socket as unknown as Socket
@@ -142,6 +146,7 @@ export class SimulatedNet {
       const accepted = new SimulatedSocket(this, listener.owner)
       accepted.setKeepAlive(listener.options.keepAlive, listener.options.keepAliveInitialDelay)
       this.#sockets.add(accepted)
+      accepted.remotePort = socket.localPort + Number(this.proxied.has(owner.host))
       accepted.join(socket)
       this.clock.afterFor(listener.owner, 0, () => {
         this.isStirred = true
@@ -160,6 +165,11 @@ export class SimulatedNet {
       socket.sendReset()
       this.clock.afterFor(socket.owner, 0, () => socket.arrive('reset'))
     }
+  }
+
+  /** The process's open connections. */
+  socketsOf(owner: Owner): SimulatedSocket[] {
+    return [...this.#sockets].filter((socket) => socket.owner === owner)
   }
 
   forget(socket: SimulatedSocket): void {
@@ -223,6 +233,11 @@ class SimulatedServer {
 /** Extends a real stream, so that ends, errors and early writes behave as in `net.Socket`. */
 export class SimulatedSocket extends Duplex {
   connecting = true
+  /** The dialling end's port, at that end and as the other sees it. */
+  localPort = 0
+  remotePort = 0
+  /** Set while this end receives nothing, although its connection stays open. */
+  isStalled = false
   /** The dialled host if the connection is between nodes, otherwise 0. */
   dialledNode = 0
   /** The dialled host if the connection is to a data thread's port, otherwise 0. */
@@ -405,7 +420,7 @@ export class SimulatedSocket extends Duplex {
   }
 
   arrive(what: Piece['what']): void {
-    if (this.destroyed) return
+    if (this.destroyed || this.isStalled) return
     if (what === 'reset') this.destroy(systemError('ECONNRESET'))
     else if (this.readableEnded || this.#isEnding) return
     else if (what === 'end') {

@@ -117,8 +117,11 @@ export class JobQueue<In = unknown, Out = unknown> {
     await unlessAborted(signal, queue.#service.bypass(topic.parts.access.groups.place))
     const settings = Object.entries(given).filter(([, value]) => value !== undefined)
     const stored = settings.length === 0 ? undefined : await queue.#ask({ op: 'settings' }, { signal })
-    if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value))
-      await queue.#change({ op: 'configure', settings: Object.fromEntries(settings) }, { signal })
+    if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value)) {
+      // With `isOpening`, a cluster accepts a new queue's settings from whoever may create it.
+      const operation = { op: 'configure', settings: Object.fromEntries(settings), isOpening: true } as const
+      await queue.#change(operation, { signal })
+    }
     return queue
   }
 

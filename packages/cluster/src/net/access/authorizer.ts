@@ -35,7 +35,7 @@ export function runCall(
   if ('topic' in line) requireOnTopic(caller, line, name, args)
   if (name === 'relay' && caller.kind === 'token')
     requireRelayRights(caller, ...(args as Parameters<NodeCalls['relay']>))
-  if (name === 'queue') return method(...args, source)
+  if (name === 'queue') return method(...args, source, caller)
   const answer = line.takesCaller ? method(...args, caller) : method(...args)
   const filter = 'topic' in line ? undefined : line.filter
   if (filter === undefined || caller.kind !== 'token') return answer

@@ -136,9 +136,10 @@ export const RIGHTS_TABLE: Table = {
   transact: { needs: 'any', takesCaller: true },
   shortenCursors: { needs: 'group' },
 
-  // The service refuses an unknown request.
+  // The service refuses an unknown request. `QueueApi` completes the check of a `configure` with `isOpening`.
   queue: {
-    needs: ([{ op }]) => (Object.hasOwn(QUEUE_RIGHTS, op) ? QUEUE_RIGHTS[op] : 'describe'),
+    needs: ([{ op, isOpening }]) =>
+      Object.hasOwn(QUEUE_RIGHTS, op) && !(op === 'configure' && isOpening) ? QUEUE_RIGHTS[op] : 'describe',
     topic: ([request]) => request.topic,
   },
 

@@ -154,7 +154,7 @@ export interface NodeCalls {
   /** `ends` and `read` in one call, for a reader at the end of the partition. */
   follow(partition: string, from: number, bytesMax: number): FollowResult
   /** Passes a request to the service of a queue. Idempotent. See `QueueCalls`. */
-  queue(request: QueueRequest): unknown
+  queue(request: QueueRequest & QueueCallExtras): unknown
   /** Passes a request to the relay of an entity partition's answers. It must not be repeated. */
   relay(partition: string, request: RelayRequest): RelayReply
 
@@ -252,7 +252,7 @@ export interface Leadership {
 /** The maximum number of partitions in one call of `leaders`. */
 export const LEADERS_MAX = 4096
 
-/** The longest wait of a worker's `take` or `beat`. It is long, so that idle queues cost little. Pings and TCP's keepalive find dead connections. */
+/** The longest wait of a worker's `take` or `beat`. It is long, so that idle queues cost little. The client's pings find dead connections. */
 export const QUEUE_POLL_MS = 600_000
 
 /** How long a node may hold the call before its time limit begins. */
@@ -265,7 +265,23 @@ export function waitMsOf(name: keyof NodeCalls, args: readonly unknown[]): numbe
 export interface CallSource {
   /** Each is called when the connection ends. */
   readonly onClosed: Set<() => void>
+  /** The port from which the node sees it come. */
+  readonly port: number | undefined
+  /** Whether the other end has closed it in order, with a FIN. A router or a firewall only resets connections, or drops their packets. */
+  readonly wasHungUp: boolean
 }
+
+/** What a client may add to a request of a queue. 0.7.0 ignores both fields. */
+export interface QueueCallExtras {
+  /** In a `take` or a `beat`: the connection's port at the client. If the node sees the same, no proxy lies between them. */
+  port?: number | undefined
+  /** In a `configure`: the settings are those with which the client opens the queue. */
+  isOpening?: boolean | undefined
+}
+
+/** How many bytes of a connection's waiting polls do not count towards its backpressure. That is enough for `POLLS_MAX`. */
+export const POLL_BYTES_MAX = 128 * 1024 * 1024
+export const POLLS_MAX = 100_000
 
 /** A node and its client address. */
 export interface KnownNode extends Address {
@@ -283,7 +299,7 @@ export type NodeMethods = {
     ...args: Name extends CallWithCaller
       ? [...Parameters<NodeCalls[Name]>, caller?: Caller]
       : Name extends 'queue'
-        ? [...Parameters<NodeCalls[Name]>, source?: CallSource]
+        ? [...Parameters<NodeCalls[Name]>, source?: CallSource, caller?: Caller]
         : Parameters<NodeCalls[Name]>
   ) => ReturnType<NodeCalls[Name]> | Promise<ReturnType<NodeCalls[Name]>>
 }

@@ -43,6 +43,8 @@ export interface Hello extends Versions {
   features?: readonly string[]
   /** The sender can read pruned metadata. 0.5.0 reads this instead of `features`. */
   canPrune?: boolean
+  /** The sending node reads on while a client's polls of queues wait, up to `POLL_BYTES_MAX`. 0.7.0 stops at about 12,000 of them. */
+  readsPastPolls?: boolean
   /** The member that the sender expects at the address that it has dialled. */
   callee?: number
 }

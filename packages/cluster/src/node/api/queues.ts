@@ -1,11 +1,18 @@
 // Answers the requests of queues, and runs the service of each queue that this node leads. See actors/log/queue/README.md.
 
-import { QUEUE_TICK_MS, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import {
+  QUEUE_TICK_MS,
+  type QueueRequest,
+  type QueueSettings,
+  type SentCounts,
+} from '@walrus-log/actors/internal/log/common/queue.js'
 import type { ScheduleTarget } from '@walrus-log/actors/internal/log/common/schedule.js'
 import type { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
-import { systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
+import { randomId, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
-import { type CallSource, QUEUE_POLL_MS } from '../../net/calls/node-calls.js'
+import { type CallSource, QUEUE_POLL_MS, type QueueCallExtras } from '../../net/calls/node-calls.js'
+import type { Caller } from '../../security/access.js'
+import { hasTopicRight, requireTopicRight } from '../../security/rights.js'
 import { BEAT_MS } from '../options.js'
 import type { Part, PartDependencies } from '../part.js'
 import { topicDeletedError } from '../topics.js'
@@ -23,8 +30,16 @@ export interface QueueApiOptions extends QueueLogOptions, PartDependencies<'majo
 const CLAIM_TICKS = 12
 /** A node stops serving its queues if it cannot refresh its metadata for this long. An election of a Raft leader usually takes less. */
 const UNCONFIRMED_BEATS = Math.ceil(6000 / BEAT_MS)
+/**
+ * How long a client that has hung up may take to call again, in steps, so that a pause of this node blames nobody. A live client redials after
+ * 20 ms, and a new forwarding thread takes about 200.
+ */
+const RETURN_STEPS = 6
+const RETURN_STEP_MS = 100
 /** Errors that a failover or a deleted topic can cause. */
 const EXPECTED = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|UNKNOWN_TOPIC)$/
+
+type Request = QueueRequest & QueueCallExtras
 
 interface LedQueue extends QueueLease {
   readonly target: ScheduleTarget
@@ -39,10 +54,17 @@ interface LedQueue extends QueueLease {
  * later has been committed, or a refresh of the metadata shows it. `needsNewestLease` names the exceptions.
  */
 export class QueueApi implements Part {
-  readonly methods = { queue: (request: QueueRequest, source?: CallSource) => this.#answer(request, source) }
+  readonly methods = {
+    queue: (request: Request, source?: CallSource, caller?: Caller) =>
+      request.op === 'configure' && request.isOpening && caller !== undefined
+        ? this.#configureAtOpening(request, caller)
+        : this.#answer(request, source),
+  }
   readonly #options: QueueApiOptions
   /** By partition. */
   readonly #queues = new Map<string, LedQueue>()
+  /** The numbers by which the services know the connections that come straight from a worker's process. */
+  readonly #processes = new WeakMap<CallSource, number>()
   #Services: typeof QueueServices | undefined
   /** For how many ticks the last refresh has been waiting. */
   #unconfirmedBeats = 0
@@ -52,7 +74,26 @@ export class QueueApi implements Part {
     this.#options = options
   }
 
-  async #answer(request: QueueRequest, source: CallSource | undefined): Promise<unknown> {
+  /**
+   * A client that may create a queue may also give it its first settings, although that takes a second call. The queue counts as new while it is
+   * empty, so that applications can start together, or after a crash between the calls.
+   */
+  async #configureAtOpening(request: QueueRequest<'configure'>, caller: Caller): Promise<unknown> {
+    const { topic, createdMs } = request
+    if (caller.kind !== 'token' || hasTopicRight(caller.rights, 'admin', topic)) return this.#answer(request)
+    const wanted = Object.entries(Object(request.settings)) as [keyof QueueSettings, unknown][]
+    if (hasTopicRight(caller.rights, 'produce', topic) && wanted.every(([name]) => name !== 'isPaused')) {
+      const { seen } = (await this.#answer({ op: 'counts', topic, createdMs })) as SentCounts
+      if (seen === 0) return this.#answer(request)
+    }
+    // Another application, or an earlier copy of this request, may have stored the same.
+    const stored = (await this.#answer({ op: 'settings', topic, createdMs })) as QueueSettings
+    if (wanted.some(([name, value]) => stored[name] !== value))
+      requireTopicRight(caller, 'admin', topic, ', which changing its settings needs')
+    return null
+  }
+
+  async #answer(request: Request, source?: CallSource): Promise<unknown> {
     const { machine, catalog, topics, majority } = this.#options
     this.#Services ??= (await machine.loadQueues()).QueueServices
     // This node may not have heard of the topic yet.
@@ -62,7 +103,7 @@ export class QueueApi implements Part {
     const endPolls =
       request.op === 'take' || request.op === 'beat' ? () => services.endPolls(request, request.worker) : undefined
     try {
-      const answered = services.handle(request)
+      const answered = services.handle(request, endPolls && this.#processOf(request, source))
       if (endPolls !== undefined) source?.onClosed.add(endPolls)
       const answer = await answered
       if (queue.committed <= submitted && needsNewestLease(request, answer))
@@ -74,6 +115,26 @@ export class QueueApi implements Part {
     } finally {
       if (endPolls !== undefined) source?.onClosed.delete(endPolls)
     }
+  }
+
+  /**
+   * A service remembers the number that came with each worker's last poll. When the connection with that number is hung up, and the worker does
+   * not poll on another, its process has ended. Behind a proxy, or after a reset, only the worker's silence can show that.
+   */
+  #processOf({ port }: Request, source: CallSource | undefined): number {
+    if (source === undefined || port === undefined || port !== source.port) return 0
+    const known = this.#processes.get(source)
+    if (known !== undefined) return known
+    // It is stored with the jobs, so it must differ from those of earlier leaders.
+    const process = 1 + randomId(this.#options.machine)
+    this.#processes.set(source, process)
+    source.onClosed.add(() => source.wasHungUp && this.#endProcess(process, RETURN_STEPS))
+    return process
+  }
+
+  #endProcess(process: number, steps: number): void {
+    if (steps === 0) for (const { services } of this.#queues.values()) services.endProcess(process)
+    else if (!this.#isClosed) this.#options.machine.after(RETURN_STEP_MS, () => this.#endProcess(process, steps - 1))
   }
 
   #queueOf({ topic, createdMs }: ScheduleTarget): LedQueue {

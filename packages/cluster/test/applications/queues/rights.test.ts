@@ -66,6 +66,34 @@ test(
   }),
 )
 
+test(
+  'a producer gives a new queue its limits, also beside another, but cannot change them',
+  story(1, async (scene) => {
+    const [producer, consumer] = [
+      await scene.application('producer', { produce: [QUEUE, 'empty'] }),
+      await scene.application('consumer', { consume: [QUEUE, 'empty'] }),
+    ]
+    const limit = (walrus: Walrus, name = QUEUE, concurrencyPerTenant = 2) =>
+      walrus.queue(name, { concurrencyPerTenant })
+    await producer((walrus) => Promise.all([limit(walrus), limit(walrus)]))
+    const { settings } = await consumer(async (walrus) => (await limit(walrus)).status())
+    expect(settings.concurrencyPerTenant).toBe(2)
+    expect(await producer((walrus) => endOf(limit(walrus, QUEUE, 3)))).toMatchObject(FORBIDDEN)
+
+    await producer((walrus) => walrus.queue('empty'))
+    expect(await consumer((walrus) => endOf(limit(walrus, 'empty')))).toMatchObject(FORBIDDEN)
+    const refusals = await producer(async (walrus) => {
+      const queue = await walrus.queue('empty')
+      const { name: topic, createdMs } = queue.topic.config
+      const pause = { op: 'configure', topic, createdMs, settings: { isPaused: true }, isOpening: true } as const
+      const paused = await endOf(queue.topic.parts.client.control.queue(pause))
+      await queue.add('input')
+      return [paused, await endOf(limit(walrus, 'empty'))]
+    })
+    expect(refusals).toMatchObject([FORBIDDEN, FORBIDDEN])
+  }),
+)
+
 test("no client can append under the service's producer id, or remove a queue's records", () =>
   queueStory(1, async (scene) => {
     const { world } = scene

@@ -1,5 +1,7 @@
-import { describe, expect, test } from 'vitest'
+import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { QUEUE_POLL_MS } from '#cluster/net/calls/node-calls.js'
+import { Links } from '#cluster/net/links.js'
 import { numbers } from '../../face/hosts.js'
 import { start } from '../../world/events.js'
 import type { WorldNode } from '../../world/world.js'
@@ -176,8 +178,14 @@ test('idle workers cause almost no events on their node, and still get jobs afte
     expect(await world.settled('the job is done', process.run(run), 200)).toBe('late')
   }))
 
-test('many waits for results do not block the worker of their process', { tags: 'deep' }, () =>
+test('at a node of 0.7.0, many waits for results do not block the worker of their process', { tags: 'deep' }, () =>
   queueStory(1, async (scene) => {
+    const { greetingOf } = Links.prototype
+    vi.spyOn(Links.prototype, 'greetingOf').mockImplementation(function (this: Links, ...args) {
+      return Object.assign(greetingOf.apply(this, args), { readsPastPolls: false })
+    })
+    const handle = vi.spyOn(QueueServices.prototype, 'handle')
+    onTestFinished(() => void vi.restoreAllMocks())
     const process = scene.process()
     const { results } = await scene.run(process, async (walrus) => {
       const jobs = await walrus.queue(QUEUE)
@@ -185,6 +193,8 @@ test('many waits for results do not block the worker of their process', { tags: 
       return { results: Promise.all(numbers(0, 14_000).map(() => jobs.result('a'))) }
     })
     await scene.world.pass(500)
+    // Such a node would stop reading at about 12,000.
+    expect(handle.mock.calls.filter(([{ op }]) => op === 'result')).toHaveLength(4096)
     void process.run(async (walrus) => (await walrus.queue(QUEUE)).work((input) => input))
     expect(new Set(await scene.world.settled('the results', results, 2000))).toEqual(new Set(['input']))
   }),
