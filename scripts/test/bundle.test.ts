@@ -64,6 +64,7 @@ export const text = '\u2019'\n`,
   )
   write('packages/actors/dist/entities/runner.actor.js', "export { part } from '../part.js'\n")
   write('packages/actors/dist/log/read/scan-task.js', "export { part } from '../../part.js'\n")
+  write('packages/actors/dist/log/host/services/queues.actor.js', "export { part } from '../../../part.js'\n")
   for (const entry of [
     'schedule/scheduler',
     'common/schedule',
@@ -71,7 +72,6 @@ export const text = '\u2019'\n`,
     'common/queue-stats',
     'common/relay',
     'common/relayed-messages',
-    'host/services/queues.actor',
     'raw/raw-log',
     'raw/served-log',
     'common/errors',

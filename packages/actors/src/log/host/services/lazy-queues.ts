@@ -68,7 +68,7 @@ export class LazyQueues {
     if (request.op !== 'leave' && memory.isFenced) throw storeFencedError()
     if (this.#isClosed) throw closedError()
     // Only another thread can notice that a handler blocks this one.
-    if (request.op === 'attend' && 'timeoutMs' in request && request.timeoutMs !== undefined && this.#canMove)
+    if (request.op === 'attend' && request.timeoutMs !== undefined && this.#canMove)
       this.#move().catch((error) => this.#hosting.onFailed("the queues' thread", error))
     const loaded = this.#loaded ?? this.#setLoaded(this.#load())
     try {
