@@ -141,6 +141,8 @@ describe('a handler', () => {
       await advance(1000)
       expect(traces).toMatchObject({ single: Array(4).fill(single), listed: [listed] })
       expect(traces['untraced']).toSatisfy(([id]) => ![single, listed].includes(id))
+      const ids = sdk.named('process jobs').map(({ attributes }) => attributes['messaging.message.id'])
+      expect(new Set(ids)).toEqual(new Set(['single', 'listed']))
       expect(sdk.named('process jobs').map((span) => sdk.pathOf(span))).toContainEqual([
         'one',
         'append jobs',

@@ -32,6 +32,9 @@ export type ListedState = JobState | 'unfinished'
 
 /** A job is a suspect after this many crashes in a row, and fails after one more. */
 export const SUSPECT_CRASHES = 2
+/** Stored in place of a suspect's crashes if it has crashed beside other jobs. Those wait longer for its next run, which is its last. */
+export const LAST_CHANCE = 50
+export const isSuspect = (crashes: number): boolean => crashes === SUSPECT_CRASHES || crashes === LAST_CHANCE
 /** Stored in place of a job's crashes if it has blocked its thread beyond `timeoutMs`. The next worker fails that attempt, and does not run it. */
 export const TIMED_OUT = 100
 /** A thread that is blocked for this long is reported. Its jobs are taken back once it has been blocked for this much more than `timeoutMs`. */
