@@ -1,5 +1,6 @@
 // Damage in the topics that hold scheduled records, transactions and cursors, on real files, with the runbook's remedies.
 
+import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -162,3 +163,32 @@ test.each(['put back', 'repaired'])(
     expect(appended).toBe(how === 'repaired' ? '0234' : '01234')
   },
 )
+
+test('scheduled records that have filled the disk can be cancelled, which makes room', { tags: 'deep' }, async ({
+  skip,
+}) => {
+  const dir = temporaryDirectory()
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=80m', 'tmpfs', dir]).status !== 0)
+    skip('no disk can be mounted here')
+  // These hooks run in reverse order, so the log is closed before the unmount.
+  onTestFinished(() => void spawnSync('umount', ['-l', dir]))
+  const open = async () => {
+    const log = await openInlineLog(dir)
+    return { log, mails: await log.topic<string>('mails', { codec: 'utf8' }) }
+  }
+  let { log, mails } = await open()
+  const schedule = (id: number): Promise<string> =>
+    codeOf(mails.schedule(String(id).padEnd(1_000_000), { id: `m${id}`, afterMs: YEAR_MS }))
+  let count = 0
+  while ((await schedule(count)) === 'resolved') count++
+  await log.close()
+  ;({ log, mails } = await open())
+  expect(await schedule(count)).toBe('DISK_FULL')
+  // The oldest records stay, so they must be copied before anything can be trimmed.
+  const kept = Math.floor(count / 3)
+  for (let id = kept; id < count; id++) expect(await mails.unschedule(`m${id}`)).toBe(true)
+  await untilPasses(async () => expect(await schedule(kept)).toBe('resolved'))
+  expect((await mails.stats()).scheduled).toBe(kept + 1)
+  await mails.runScheduled('m0')
+  await untilPasses(async () => expect((await valuesOf(mails)).map(Number)).toEqual([0]))
+})

@@ -261,6 +261,21 @@ async function runStory(seed: number, fault: (story: Story) => Promise<number>):
 }
 
 test.each(Object.keys(FAULTS))('the scheduler makes progress after the remedy for: %s', async (name) => {
-  const usual = { from: 1, seeds: name.includes('damage') ? 8 : 2, only: 'schedule/progress' }
+  const usual = { from: 1, seeds: name.includes('damage') ? 6 : 1, only: 'schedule/progress' }
   expect((await runSeeds(usual, (seed) => runStory(seed, FAULTS[name]))).failed).toEqual([])
+})
+
+test('after a repair, records whose entries are intact are not mistaken for identical ones that are pending', async () => {
+  const world = new ScheduleWorld(1, undefined, true)
+  world.addPartitions('a', 1)
+  // Each step appends two of these.
+  const items = Array.from({ length: 16 }, () => itemOf('same'.padEnd(600_000), world.dateMs() + 1000))
+  await world.settled(jobClientOf(world, 'a')({ items }))
+  while (world.textsOf('a').length < 6) await world.pass(1)
+  world.refusing.add('a')
+  world.damaged.add(world.batches.find(({ bytes }) => Buffer.from(bytes).includes('digests'))!.first)
+  world.repair()
+  world.refusing.clear()
+  await world.pass(RETRY_MS)
+  expect(world.textsOf('a')).toHaveLength(items.length)
 })

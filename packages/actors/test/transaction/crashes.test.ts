@@ -4,7 +4,7 @@ import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { runProcess, startProcess, TestThread, temporaryDirectory } from '../log/fixture.js'
-import { fill, inject, numbers, openShop, sortedValuesOf, type TopicFault, valuesOf } from './support.js'
+import { fill, inject, numbers, openShop, sortedValuesOf, type TopicFault } from './support.js'
 
 /** A closed log with `count` orders. */
 async function closedShop(count = 0, directory = temporaryDirectory()): Promise<string> {
@@ -59,12 +59,15 @@ describe('a process that runs transactions and a stage', () => {
   })
 
   test('writes one dead letter for a record that kills it, and the output of the others once', async () => {
-    const directory = await closedShop(6)
+    const directory = await closedShop(9)
     let crashes = 0
     while ((await runProcess('transactions', { directory, program: 'poisoned' })).code !== 0)
-      expect(++crashes).toBeLessThan(5)
+      expect(++crashes).toBeLessThan(3 * 5)
     const { walrus, outputs } = await openShop(directory)
-    expect([await outputs(), await valuesOf(await walrus.topic('dead'))]).toEqual([[0, 1, 3, 4, 5], [2]])
+    expect([await outputs(), await sortedValuesOf(await walrus.topic<number>('dead'))]).toEqual([
+      [0, 1, 4, 5, 6, 8],
+      [2, 3, 7],
+    ])
   })
 })
 

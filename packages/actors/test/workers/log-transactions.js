@@ -44,7 +44,7 @@ const programs = {
     /** @type {import('#actors/index.js').Transform<unknown>} */
     const handle = ({ value }, tx) => {
       write(tx, value)
-      if (value === 2) process.kill(process.pid, 'SIGKILL')
+      if (value === 2 || value === 3 || value === 7) process.kill(process.pid, 'SIGKILL')
     }
     await orders.consumer('billing', { follow: false }).transform(handle, { deadLetters: 'dead' })
   },
