@@ -63,8 +63,8 @@ export const HOST_WAL_RULES = [
     'is read from there',
     rule('on one host, commits whose pages were dropped are read from the WAL', [
       'cursor/cursor-store',
-      '«new WalSegmentReader(fs, directory)»',
-      'new (Object.getPrototypeOf(WalSegmentReader))(fs, directory)',
+      'new «WalSegmentReader»(fs, directory',
+      '(Object.getPrototypeOf(WalSegmentReader))',
     ]),
   ),
   // Both the final sync and the close itself check for a failed sync.

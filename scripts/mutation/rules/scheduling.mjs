@@ -5,12 +5,14 @@ import { foundIn } from './world-rule.mjs'
 const story = foundIn('@actors/schedule/scheduler', 'scheduling: ')
 const loss = foundIn('@actors/schedule/lost-tail', 'scheduling: ')
 const jobs = foundIn('@actors/schedule/jobs', 'scheduling: jobs: ')
+const gap = foundIn('@actors/schedule/progress', 'scheduling: gaps: ')
 const alarm = foundIn('@actors/due-index', 'scheduling: ')
 const cluster = foundIn('applications/scheduling', 'scheduling: ')
 const SEEDS = 'appends each record once'
 const LOSSES = 'despite lost tails'
 const MODEL = 'follow the model'
 const JOB_LOSSES = 'after lost tails'
+const REPAIRED = 'a damaged batch that is repaired'
 const CALENDAR = 'runtime/calendar'
 const PLAN = 'log/schedule/request-plan'
 const STATE = 'log/schedule/schedule-state'
@@ -102,6 +104,14 @@ export const SCHEDULING_RULES = [
   loss('a lost step has given', 'jobs: an open intent is compared with the occurrence', [
     RECONCILE,
     'if («!isOfItem || !isOccurrence(record, item, occurrence)»)',
+    'false',
+  ]),
+  gap(REPAIRED, "a gap's sequences are compared with the topic", [DELIVERY, 'if («unchecked !== undefined»)', 'false']),
+  gap(REPAIRED, "a name's earlier item is removed", [STATE, 'if («isAfterGap»)', 'false']),
+  gap(REPAIRED, 'a trimmed checkpoint replaces a damaged one', [STORE, '«gaps === undefined» ? first', 'true']),
+  gap('not mistaken for identical', 'only lost sequences are matched by content', [
+    DELIVERY,
+    '«record.occurrence?.isManual !== false»',
     'false',
   ]),
   jobs(MODEL, 'a request with ids waits for the step', [

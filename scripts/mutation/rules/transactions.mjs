@@ -104,7 +104,7 @@ export const TRANSACTION_RULES = [
   ]),
   inShapes('an idle staging topic', 'rule 9: a failed trim is repeated', [
     LEDGER,
-    '«this.#staging.trim()»',
+    '«this.#staging.trim()»; this.#expireNames()',
     'undefined',
   ]),
   inStory('a rescue that has lost nothing', 'rule 9: trims continue after a rescue', [
