@@ -65,3 +65,15 @@ test("the service honours another client's date, and warns once of its invalid o
   expect((await world.ask({ op: 'counts' })).counts).toEqual([2, 2, 0, 0, 0, 0])
   expect(world.failures.map(({ message }) => message)).toEqual([expect.stringMatching(/job "text".*dueAt/)])
 })
+
+test('a job that was due long ago waits for the next turn if it arrives while an entry is written', async () => {
+  const world = new ServiceWorld()
+  await world.ask({ op: 'counts' })
+  world.delayMs = (call) => (call === 'append' ? 1000 : 1)
+  const configured = world.send({ op: 'configure', settings: { isPaused: true } })
+  await world.clock.pass(100)
+  const offsets = [world.add({ id: 'late', dueAt: 1 })]
+  expect(await world.ask({ op: 'areNew', offsets })).toEqual([true])
+  await configured
+  expect(world.failures).toEqual([])
+})
