@@ -289,6 +289,7 @@ export {
   registerProducers,
 } from './log/producers/producer-registry.js'
 export { producersAt } from './log/producers/producers-at.js'
+export { QueueReserve } from './log/queue-reserve.js'
 export { findReadable, type ReadableOptions, type ReadablePlace } from './log/readable-end.js'
 export { readyForReplication } from './log/ready-for-replication.js'
 export { quarantinePartition } from './log/recovery/quarantine-partition.js'
@@ -297,7 +298,6 @@ export {
   ensureReserve,
   type OffloadPlan,
   planOffload,
-  RESERVE_FILE,
   recallNext,
   type SettledSegment,
   stubSegment,
@@ -444,6 +444,7 @@ export {
   SHARED_FOLDER,
   shareDirectory,
 } from './storage/directory-lock.js'
+export { RESERVE_FILE } from './storage/disk-reserve.js'
 export { tryLockFile } from './storage/file-lock.js'
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'
 export { GIT_IGNORE_FILE, ignoreInGitIfNew } from './storage/git-ignore.js'

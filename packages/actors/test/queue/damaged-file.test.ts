@@ -1,13 +1,13 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Walrus } from '#actors/index.js'
-import { EVENTUALLY } from '../../../core/test/support/waiting.js'
-import { temporaryDirectory } from '../log/fixture.js'
+import { EVENTUALLY, until } from '../../../core/test/support/waiting.js'
+import { openInlineLog, temporaryDirectory } from '../log/fixture.js'
 
-test('a queue with a damaged job and a damaged result in its file fails only those two', async () => {
+test("with recovery: 'skip', a queue with a damaged job and a damaged result in its file fails only those two", async () => {
   const directory = temporaryDirectory()
-  const walrus = await Walrus.open(directory, { writerThreadsMax: 1 })
+  const walrus = await Walrus.open(directory, { writerThreadsMax: 1, recovery: 'skip' })
   onTestFinished(() => walrus.close())
   const queue = await walrus.queue<string, string>('jobs')
   const first = queue.work((input) => `result of ${input}`)
@@ -27,4 +27,34 @@ test('a queue with a damaged job and a damaged result in its file fails only tho
   queue.work((input) => `result of ${input}`)
   for (const id of ['before', 'after']) expect(await queue.result(id)).toBe(`result of input ${id}`)
   await expect(queue.result('damaged')).rejects.toThrow("the job's record is damaged")
+})
+
+describe("with recovery: 'strict', a queue waits at a missing segment, and loses no job", () => {
+  const IDS = Array.from({ length: 5 }, (_, index) => `mail ${index}`)
+
+  test.for(['before', 'after'])('that goes missing %s the service has indexed it', async (when) => {
+    const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warnings.mockRestore())
+    const directory = temporaryDirectory()
+    const open = async () => {
+      const walrus = await openInlineLog(directory, { durability: 'disk' })
+      return [walrus, await walrus.queue<string>('mails')] as const
+    }
+    let [walrus, mails] = await open()
+    // Each takes a segment.
+    for (const id of IDS) await mails.topic.append('x'.repeat(4_500_000), { key: id })
+    if (when === 'after') await mails.counts()
+    else await walrus.close()
+    const file = path.join(directory, 'default', 'mails', '0', '00000000000000000001.log')
+    renameSync(file, path.join(directory, 'aside'))
+    if (when === 'before') [walrus, mails] = await open()
+
+    const sent: string[] = []
+    mails.work((_, { id }) => void sent.push(id))
+    await until(() => warnings.mock.calls.some(([warning]) => /SEGMENT_CORRUPT.*walrus verify/.test(String(warning))))
+    await expect(mails.get('mail 1')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+    renameSync(path.join(directory, 'aside'), file)
+    await mails.result(IDS.at(-1)!)
+    expect(sent).toEqual(IDS)
+  })
 })

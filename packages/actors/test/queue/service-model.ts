@@ -26,6 +26,7 @@ const DEFAULTS: QueueSettings = {
   keepMs: DAY_MS,
   keepFailedMs: 7 * DAY_MS,
   keepMax: 100_000,
+  keepBytesMax: NO_LIMIT,
   isPaused: false,
 }
 /** A backlog makes up for 250 ms of its rate, and stored times are rounded. */

@@ -50,6 +50,8 @@ export class ServiceWorld {
   readonly warnings: string[] = []
   /** How often a service has opened the log. */
   opens = 0
+  /** Set it to simulate a full disk: see `QueueLog.reserve`. */
+  roomBytes: number | undefined
   /** The end of the last append that asked for a sync. */
   syncedEnd = 0
   delayMs = (_call: LogCall): number => 1
@@ -171,6 +173,7 @@ export class ServiceWorld {
       if (isChange) await clock.sleep(this.delayMs(name))
       return life.isOver ? never : (result as Result)
     }
+    const roomBytes = (): number | undefined => this.roomBytes
     await Promise.allSettled(this.#changes)
     await call('open', () => this.opens++)
     return {
@@ -202,6 +205,12 @@ export class ServiceWorld {
           this.onTrim(before)
           log.first = Math.max(log.first, before)
         }),
+      reserve: {
+        get roomBytes() {
+          return roomBytes()
+        },
+        refill: () => clock.sleep(1),
+      },
       close() {},
     }
   }

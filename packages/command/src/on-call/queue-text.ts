@@ -28,6 +28,9 @@ export function queuesLines(queues: readonly QueueDescription[], stdout: Output)
     ...queues
       .filter(({ isFull }) => isFull)
       .map(({ queue }) => `The index of ${queue} is full; further jobs wait in the log, and are not counted`),
+    ...queues
+      .filter(({ isDiskFull }) => isDiskFull)
+      .map(({ queue }) => `The disk of ${queue} is full, so adds are refused`),
     ...(queues.some(({ workers }) => workers === undefined)
       ? ['Workers are not stored in the files; an application with listenConsole or a shared log reports them']
       : []),

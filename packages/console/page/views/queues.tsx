@@ -225,9 +225,9 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
 }
 
 function Limits({ limits }: Queue): JSX.Element {
-  const { concurrency, concurrencyPerTenant, ratePerSecond, keepMs, keepFailedMs, keepMax } = limits
+  const { concurrency, concurrencyPerTenant, ratePerSecond, keepMs, keepFailedMs, keepMax, keepBytesMax } = limits
   const kept = (ms: number | undefined): string =>
-    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(keepMax!)}`
+    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(keepMax!)}${keepBytesMax === undefined ? '' : ` and ${count(keepBytesMax)} bytes`}`
   return (
     <Card title="Limits">
       <Facts
@@ -256,6 +256,9 @@ export function QueueView({ topic = '', state: given = '' }: Params): JSX.Elemen
       <Await of={loaded}>
         {(queue) => (
           <>
+            {queue.isDiskFull && (
+              <Failure error={{ message: 'The disk is full, so adds are refused. Free some space, or clear jobs.' }} />
+            )}
             {queue.isFull && <Failure error={{ message: `The index is full. ${FULL}` }} />}
             <Figures
               figures={[

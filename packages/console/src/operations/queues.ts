@@ -7,7 +7,14 @@ import { DETAIL_LENGTH, LIST_LENGTH_MAX, lengthWithin, type ShownJob } from '../
 import * as z from '../schema.js'
 import { flag, operation, optionalWhole, text, whole, wholeUpTo } from './operation.js'
 
-type Limit = 'concurrency' | 'concurrencyPerTenant' | 'ratePerSecond' | 'keepMs' | 'keepFailedMs' | 'keepMax'
+type Limit =
+  | 'concurrency'
+  | 'concurrencyPerTenant'
+  | 'ratePerSecond'
+  | 'keepMs'
+  | 'keepFailedMs'
+  | 'keepMax'
+  | 'keepBytesMax'
 
 export interface QueueDescription extends Omit<QueueStats, 'workers'> {
   /** A limit that is not set is omitted. */
@@ -16,6 +23,8 @@ export interface QueueDescription extends Omit<QueueStats, 'workers'> {
   workers?: { host: string | null; pid: number | null; parallel: number; running: number }[] | undefined
   /** `id` is null if the job's record is damaged. */
   oldestRunning?: { id: string | null; startedAt: number; host: string | null; pid: number | null } | undefined
+  /** Whether adds are refused, because the disk is full. A read-only log does not know. */
+  isDiskFull?: boolean | undefined
   /** The jobs that were added below this offset are counted. */
   end: number
   /** When they were counted, on the service's clock. */
@@ -130,13 +139,14 @@ async function existingQueue(walrus: Walrus, name: string): Promise<JobQueue> {
 }
 
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
-  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs } = await queue.status({ signal })
+  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs, isDiskFull } = await queue.status({ signal })
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
   return {
     ...stats,
     limits: Object.fromEntries(Object.entries(settings).filter(([, limit]) => Number.isFinite(limit))),
     workers: walrus.isReadOnly ? undefined : workers.map(({ id: _id, ...worker }) => worker),
     oldestRunning: oldest ? { id: oldest.id, startedAt: oldest.startedMs, host, pid } : undefined,
+    isDiskFull,
     end: seen,
     countedAt: nowMs && Math.floor(nowMs),
   }

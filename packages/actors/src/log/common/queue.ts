@@ -61,6 +61,8 @@ export interface QueueSettings {
   keepMs: number
   keepFailedMs: number
   keepMax: number
+  /** 0.7.0 lacks it. */
+  keepBytesMax: number
   isPaused: boolean
 }
 
@@ -168,6 +170,8 @@ export interface SentCounts {
 
 export interface SentStatus extends SentCounts {
   settings: QueueSettings
+  /** Whether adds are refused, because the disk is full. 0.7.0 omits it. */
+  isDiskFull?: boolean
   /** The time of the counts. 0.7.0 omits it. */
   nowMs?: number
   /** Whether further jobs wait in the log, because the index is full. */
@@ -248,6 +252,8 @@ export interface QueueBatches {
   from: number
   to: number
   next: number
+  /** If the batches are in a file: the segment's base offset, and the position in it of the region's byte 0. */
+  place?: [segment: number, position: number] | undefined
 }
 
 /** The queue's one partition. Anyone appends jobs to it, but only the service appends entries. */
@@ -261,11 +267,23 @@ export interface QueueLog {
   /** Calls `use` with about `bytesMax` of batches, starting with the one that contains `offset`. They are valid only during that call. */
   read<Result>(offset: number, bytesMax: number, use: (batches: QueueBatches) => Result): Promise<Result>
   /**
+   * Calls `use` with ranges of segments, one after the other, which take up `bytes`. Each is three numbers: the segment, a position and a length. Nothing
+   * is verified, and a range that cannot be read may contain anything.
+   */
+  readRanges?(ranges: readonly number[], bytes: number, use: (region: Region) => void): Promise<void>
+  /**
    * Appends a closed batch of one record under `QUEUE_PRODUCER_ID`, and resolves to its offset. With `isSynced`, it waits for a sync whatever the
    * topic's durability. It must not succeed after another service has opened the log.
    */
   append(batch: Uint8Array, isSynced: boolean): Promise<number>
   trim(before: number): Promise<void>
+  /** The space that the partition has set aside for entries. `watch` also wakes when the disk becomes full, or has room again. */
+  readonly reserve?: {
+    /** What is left of it on a full disk; undefined while the disk has room. */
+    readonly roomBytes: number | undefined
+    /** Takes up the space that has become free. Never rejects. */
+    refill(): Promise<void>
+  }
   close(): void
 }
 

@@ -24,7 +24,9 @@ import {
   PARTITION_NEXT_SLOT_AT,
   PARTITION_NEXT_WRITER_AT,
   PARTITION_PUBLISH_WANTED_AT,
+  PARTITION_REFILL_WANTED_AT,
   PARTITION_ROLL_WANTED_AT,
+  PARTITION_ROOM_AT,
   PARTITION_SEALED_AT,
   PARTITION_SIGNAL_AT,
   PARTITION_STORED_AT,
@@ -217,9 +219,7 @@ export class SharedPartition {
     const writer = Atomics.load(words, this.#at + PARTITION_AWAITS_STORE_AT) - 1
     if (writer < 0) return
     this.setPublishWanted()
-    setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, this.#slot)
-    Atomics.add(words, writerAt(writer) + WRITER_CONTROL_AT, 1)
-    ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
+    this.callWriter(writer)
   }
 
   get firstOffset(): number {
@@ -423,6 +423,36 @@ export class SharedPartition {
   /** Clears the roll request, and returns whether there was one. */
   takeRollWanted(): boolean {
     return Atomics.exchange(this.#memory.words, this.#at + PARTITION_ROLL_WANTED_AT, 0) === 1
+  }
+
+  /** See `QueueReserve.roomBytes`. */
+  get roomBytes(): number | undefined {
+    const word = Atomics.load(this.#memory.words, this.#at + PARTITION_ROOM_AT)
+    return word === 0 ? undefined : (word - 1) * 1024
+  }
+
+  /** Wakes the queue's service if the disk has become full, or has room again. */
+  set roomBytes(bytes: number | undefined) {
+    const word = bytes === undefined ? 0 : 1 + Math.floor(bytes / 1024)
+    const { words } = this.#memory
+    if (words[this.#at + PARTITION_ROOM_AT] === word) return
+    if (Atomics.exchange(words, this.#at + PARTITION_ROOM_AT, word) === 0 || word === 0) this.signal()
+  }
+
+  get isRefillWanted(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_REFILL_WANTED_AT) === 1
+  }
+
+  set isRefillWanted(isWanted: boolean) {
+    Atomics.store(this.#memory.words, this.#at + PARTITION_REFILL_WANTED_AT, Number(isWanted))
+  }
+
+  /** Wakes the partition's writer to handle the requests that are flagged in these words. */
+  callWriter(writer: number): void {
+    const { words } = this.#memory
+    setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, this.#slot)
+    Atomics.add(words, writerAt(writer) + WRITER_CONTROL_AT, 1)
+    ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
   }
 
   /** Asks the writer to publish the watermark to other processes again, for example after the first offset has changed. */

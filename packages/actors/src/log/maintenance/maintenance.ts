@@ -6,18 +6,10 @@ import {
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
-import { ring } from '../../runtime/lanes/doorbell.js'
 import { DueQueue } from '../../runtime/memory/due-queue.js'
-import {
-  HEADER_SEALED_SIGNAL_AT,
-  SEALED_BITS_AT,
-  WRITER_ATTENTION_AT,
-  WRITER_CONTROL_AT,
-  WRITER_DOORBELL_AT,
-  writerAt,
-} from '../../runtime/memory/layout.js'
+import { HEADER_SEALED_SIGNAL_AT, SEALED_BITS_AT } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { SlotBits, setBit } from '../../runtime/memory/slot-bits.js'
+import { SlotBits } from '../../runtime/memory/slot-bits.js'
 import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { WriterEvent } from '../common/events.js'
@@ -331,7 +323,7 @@ export class Maintenance {
     if (isRaised) await this.#raiseFirstOffset(place, offsetFirst)
     if (shared.raiseFirstOffset(offsetFirst)) {
       shared.setPublishWanted()
-      this.#callWriter(watched)
+      shared.callWriter(place.writer)
     }
     if (offsetFirst === 0) return
     const notify = (): void => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition })
@@ -357,15 +349,7 @@ export class Maintenance {
     watched.rollDueMs = nowMs + segmentMs
     if (offset === baseOffset) return
     watched.shared.setRollWanted()
-    this.#callWriter(watched)
-  }
-
-  /** Wakes the writer to handle the requests flagged in the partition's shared state. */
-  #callWriter({ place: { slot, writer } }: Watched): void {
-    const { words } = this.#memory
-    setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, slot)
-    Atomics.add(words, writerAt(writer) + WRITER_CONTROL_AT, 1)
-    ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
+    watched.shared.callWriter(watched.place.writer)
   }
 
   /** Sets the shared timer for the earliest due task. It does not keep the process alive. */

@@ -30,6 +30,7 @@ import type { QueueStats } from '../common/stats.js'
 import type { Topic } from '../topic.js'
 import { codecOf, preparedBytes, type ValueCodec } from '../values/codec.js'
 import { decodeValue, jobInfoOf, type StoredJob, storedJobOf } from './job-values.js'
+import { watchWait } from './own-results.js'
 import { QueueClient } from './queue-client.js'
 import {
   type AddedJob,
@@ -120,7 +121,12 @@ export class JobQueue<In = unknown, Out = unknown> {
     if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value)) {
       // With `isOpening`, a cluster accepts a new queue's settings from whoever may create it.
       const operation = { op: 'configure', settings: Object.fromEntries(settings), isOpening: true } as const
-      await queue.#change(operation, { signal })
+      await queue.#change(operation, { signal }).catch((cause) => {
+        if (given.keepBytesMax === undefined || cause?.field !== 'settings') throw cause
+        const message =
+          'keepBytesMax needs walrus 0.8.0 in all processes and nodes; finish that deploy before you set it'
+        throw new WalrusError('UNKNOWN_MESSAGE', message, { cause })
+      })
     }
     return queue
   }
@@ -159,7 +165,13 @@ export class JobQueue<In = unknown, Out = unknown> {
     const { at, afterMs, id = simulation.uuid() ?? randomUUID() } = job
     const dueMs = afterMs === undefined ? at : Date.now() + this.#service.skewMs + afterMs
     const headers = headersOf(job, dueMs === undefined ? undefined : Math.ceil(Number(dueMs)))
-    const { offset } = await this.topic.append(input, { key: id, headers, signal })
+    let offset: number
+    try {
+      offset = (await this.topic.append(input, { key: id, headers, signal })).offset
+    } catch (error) {
+      this.#service.noteRefused(error)
+      throw error
+    }
     if (job.id !== undefined) return { id, isNew: await unlessAborted(signal, this.#service.isNew(offset)) }
     const indexing = this.#service.noteAdded(offset)
     if (indexing !== undefined) await unlessAborted(signal, indexing)
@@ -219,7 +231,7 @@ export class JobQueue<In = unknown, Out = unknown> {
    */
   async result(id: string, options?: CallOptions): Promise<Out> {
     const signal = signalOf(options)
-    const sent = await this.#service.finished(checkId(id), signal)
+    const sent = await watchWait(this.#service, id, this.#service.finished(checkId(id), signal))
     if (sent?.state !== 'done' || sent.isNoteLost) throw resultError(id, sent)
     return (sent.note === null ? undefined : decodeValue(this.#codec, sent.note as Uint8Array)) as Out
   }

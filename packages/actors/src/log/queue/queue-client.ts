@@ -150,9 +150,19 @@ export class QueueClient {
     const mayBeFull = offset >= JOBS_MAX && Math.abs(Date.now() - this.#askedMs) > TRUSTED_MS
     if ((++this.#unasked < UNASKED_MAX && !mayBeFull) || this.client.isClosed) return undefined
     const previous = this.#indexing
+    this.#prompt()
+    return previous
+  }
+
+  /** Call when an add has failed. Only a running service frees the space of expired jobs. */
+  noteRefused(error: unknown): void {
+    const isDue = Math.abs(Date.now() - this.#askedMs) > TRUSTED_MS
+    if (systemErrorCode(error) === 'DISK_FULL' && isDue && !this.client.isClosed) this.#prompt()
+  }
+
+  #prompt(): void {
     this.#askedMs = Date.now()
     this.#indexing = this.#areNew([]).catch(() => {})
-    return previous
   }
 
   /** Waits until the job has finished, also through an outage. Resolves to null if there is no such job. */
@@ -189,6 +199,6 @@ export class QueueClient {
   }
 }
 
-/** The service has ended because it does not know whether its entry is stored. Its successor finds out. */
-const SERVICE_RESTARTS = ['ASK_TIMEOUT', 'UNKNOWN_OUTCOME']
+/** The service has ended because its entry was not stored, or may not be. Its successor finds out. */
+const SERVICE_RESTARTS = ['ASK_TIMEOUT', 'UNKNOWN_OUTCOME', 'DISK_FULL']
 const FINISHED = ['done', 'failed', 'cancelled']

@@ -25,6 +25,8 @@ export type QueueOptions = CallOptions & {
   keepFailedMs?: number | undefined
   /** How many jobs of each finished state are kept, up to 500,000. Beyond that, the oldest expire early. Default: 100,000. */
   keepMax?: number | undefined
+  /** How many bytes of inputs, results and errors are kept for each finished state. Beyond that, the oldest expire early. Default: no limit. */
+  keepBytesMax?: number | undefined
   /**
    * Rejects with `UNKNOWN_TOPIC` instead of creating the queue. For the console and the command.
    *
@@ -184,6 +186,7 @@ const queueOptions = z.later(() =>
     keepMs: setting('keepMs'),
     keepFailedMs: setting('keepFailedMs'),
     keepMax: setting('keepMax'),
+    keepBytesMax: setting('keepBytesMax'),
     mustExist: passed<boolean>(),
     signal: z.optional(abortSignal()),
   }),

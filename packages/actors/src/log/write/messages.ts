@@ -27,6 +27,8 @@ export interface PartitionAssignment extends WriterPartition {
   isScratch?: boolean
   /** Whether the log has a store, whose catch-up changes partitions without their writers. */
   hasStore?: boolean
+  /** A queue's partition sets disk space aside: see `QueueReserve`. */
+  isQueue?: boolean
 }
 
 /** The fields that both segment writers and forwarding threads receive for a partition. */

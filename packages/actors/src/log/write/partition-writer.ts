@@ -16,6 +16,8 @@ import {
   isKafkaProducer,
   KAFKA_PRODUCER_IDLE_MS,
   type PartitionLog,
+  QUEUE_PRODUCER_ID,
+  QueueReserve,
   type Region,
   systemErrorCode,
   UNKNOWN_PRODUCER,
@@ -43,6 +45,7 @@ import { WriteFailures } from './write-failures.js'
 
 /** Blocks are pre-filled for synced writes up to this size. For larger writes, filling costs more than it saves. */
 const SMALL_BYTES_MAX = 8 * 1024
+const NO_ROOM = encodeRefusal('write', { code: 'ENOSPC' })
 
 /** The durability level on the local disk. `'store'` implies `'disk'`, so that a strict recovery succeeds after any power failure. */
 const localLevel = ({ durability, isScratch }: PartitionAssignment): number =>
@@ -64,6 +67,7 @@ export class PartitionWriter {
   unsyncedBytes = 0
   isDirty = false
   readonly #files: PartitionFiles
+  readonly #reserve: QueueReserve | undefined
   readonly #progress: PartitionProgress
   readonly #failures: WriteFailures
   readonly #wal: PartitionWal
@@ -83,7 +87,8 @@ export class PartitionWriter {
     this.assignment = assignment
     this.slot = assignment.slot
     this.shared = new SharedPartition(context.memory, assignment.slot, context.patience)
-    this.#files = new PartitionFiles(context.fs, assignment, this.shared, {
+    this.#reserve = assignment.isQueue ? new QueueReserve(context.fs, assignment.directory) : undefined
+    this.#files = new PartitionFiles(this.#reserve?.fs ?? context.fs, assignment, this.shared, {
       onRolled: (segment) => context.onRolled(assignment, segment),
       onRecovered: context.onNotice,
     })
@@ -116,6 +121,8 @@ export class PartitionWriter {
       this.#failures.failResumed(error)
       return
     }
+    this.#reserve?.onOpened(log)
+    this.#publishRoom()
     if (resume) this.#resumeLanes(found)
     // A restarted writer keeps the shared first offset, which the host may be advancing concurrently.
     if (!resume) this.shared.setFirstOffset(log.offsetFirst)
@@ -170,8 +177,11 @@ export class PartitionWriter {
     const length = batchLength(region, at)
     const recordCount = batchRecordCount(region, at)
     if (isBatchOfNamed(region, at) && !this.#admits(log, lane, region, at, recordCount)) return
+    const reserve = this.#reserve
+    const isEntry = reserve !== undefined && batchProducerId(region, at) === QUEUE_PRODUCER_ID
+    if (reserve !== undefined && !isEntry && !reserve.admitsJobs(length)) return lane.setOutcome(NO_ROOM)
     try {
-      if (!log.fits(length, recordCount, this.#files.stretch)) {
+      if ((isEntry && reserve.onEntry(length, log)) || !log.fits(length, recordCount, this.#files.stretch)) {
         if (!this.#writeStaged()) return this.#stage(lane, at, region)
         log.roll()
       }
@@ -251,7 +261,8 @@ export class PartitionWriter {
     const { bytes } = this.#staged
     if (bytes === 0) return true
     try {
-      if (this.syncNeeded && bytes <= SMALL_BYTES_MAX && !this.hasTicket) this.#files.log!.fillAhead()
+      const fillsAhead = this.syncNeeded && bytes <= SMALL_BYTES_MAX && this.#reserve?.roomBytes === undefined
+      if (fillsAhead && !this.hasTicket) this.#files.log!.fillAhead()
       this.#staged.writeTo(this.#files.log!)
     } catch (error) {
       this.#failures.poison('write', error)
@@ -281,8 +292,20 @@ export class PartitionWriter {
   writeOut(): void {
     this.isDirty = false
     this.#writeStaged()
+    this.#reserve?.onWritten()
+    this.#publishRoom()
     this.#releaseTouched()
     this.#progress.moveWritten()
+  }
+
+  refillReserve(): void {
+    this.#reserve?.refill(this.#files.log)
+    this.#publishRoom()
+    this.shared.isRefillWanted = false
+  }
+
+  #publishRoom(): void {
+    if (this.#reserve !== undefined) this.shared.roomBytes = this.#reserve.roomBytes
   }
 
   #releaseTouched(): void {

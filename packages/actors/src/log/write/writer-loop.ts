@@ -326,6 +326,7 @@ export class WriterLoop {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
     this.#poisonIfSyncFailed(partition)
+    if (partition.shared.isRefillWanted) partition.refillReserve()
     if (partition.shared.takeRollWanted()) this.#roll(partition)
     if (partition.maybePublish()) this.#settleHeld(partition)
   }

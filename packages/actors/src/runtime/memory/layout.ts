@@ -234,6 +234,10 @@ export const PARTITION_NEXT_SLOT_AT = 3 * LINE_WORDS + 16
 export const PARTITION_NEXT_WRITER_AT = 3 * LINE_WORDS + 17
 /** Not 0 once the topic's durability has been altered: see `SharedPartition.alteredDurability`. Written by the host, and read for every append. */
 export const PARTITION_DURABILITY_AT = 3 * LINE_WORDS + 18
+/** 0 unless a queue's partition has found the disk full. Then it is 1 plus the KiB that are left for entries. Written by the writer. */
+export const PARTITION_ROOM_AT = 3 * LINE_WORDS + 19
+/** Set by any thread that wants the writer to refill a queue's reserve. The writer clears it after it has stored `PARTITION_ROOM_AT`. */
+export const PARTITION_REFILL_WANTED_AT = 3 * LINE_WORDS + 20
 /** The number of waits for which the forwarding thread must track the end. */
 export const PARTITION_FOLLOWERS_AT = 4 * LINE_WORDS - 1
 export const PARTITION_WORDS = 4 * LINE_WORDS

@@ -13,6 +13,7 @@ import { loadIndex, readSegmentHeader } from '../../segment/seal.js'
 import { isCompressed, openSegmentFile } from '../../segment/segment-file.js'
 import { segmentBases, segmentFileName, TEMPORARY_SUFFIX } from '../../segment/segment-name.js'
 import { damagedObject, isStubFile, stubHeadBytes } from '../../segment/stub-file.js'
+import { noise, RESERVE_FILE } from '../../storage/disk-reserve.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { fileBytes, publishFile, removeIfExists, removeQuietly, writeTemporary } from '../../storage/publish-file.js'
 import type { LocalRetention } from '../topics/cleanup-config.js'
@@ -38,8 +39,7 @@ export interface OffloadPlan {
   dueMs: number | undefined
 }
 
-/** A file in the log's directory that reserves space for stubs, since freeing a full disk requires writing a stub first. */
-export const RESERVE_FILE = '.reserve'
+/** The log's directory reserves this much for stubs, since freeing a full disk requires writing a stub first. */
 const RESERVE_BYTES = 1024 * 1024
 
 /** Decides which segments `retention` allows to be offloaded. Those below `localFrom` are known to be stubs. Read-only. */
@@ -79,18 +79,6 @@ export function ensureReserve(fs: FileSystem, logDirectory: string): void {
   } catch (error) {
     if (!isDiskFull(error)) throw error
   }
-}
-
-/** Returns incompressible bytes. A compressing file system would reserve no space for zeros. */
-function noise(bytes: number): Uint8Array {
-  const words = new Int32Array(bytes / 4)
-  for (let at = 0, word = 1; at < words.length; at++) {
-    word ^= word << 13
-    word ^= word >>> 17
-    word ^= word << 5
-    words[at] = word
-  }
-  return new Uint8Array(words.buffer)
 }
 
 /**

@@ -1,6 +1,7 @@
 import { isMainThread } from 'node:worker_threads'
 import {
   BATCH_HEADER_BYTES,
+  backoffMs,
   type FileSystem,
   QUEUE_PRODUCER_ID,
   type Timer,
@@ -8,7 +9,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { Point } from '../../../runtime/memory/shared-memory.js'
-import { after, setImmediate } from '../../../runtime/timers.js'
+import { after, setImmediate, sleep } from '../../../runtime/timers.js'
 import { RawAppender } from '../../append/raw-appender.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace } from '../../client/place.js'
@@ -23,6 +24,9 @@ import { type Filled, RawReader, type ReadFrom } from '../../raw/raw-reader.js'
 const SWEEP_MS = 5000
 /** What was written this recently is in the page cache. */
 const TAIL_BYTES = 256 * 1024
+
+/** A writer that has not refilled the reserve after about a second is stalled or gone. */
+const REFILL_WAITS_MAX = 15
 
 /** The main thread must not wait for the disk, so it leaves all but the newest records to the reader pool. */
 class TailReader extends RawReader {
@@ -58,8 +62,8 @@ export class QueueFiles implements RawServices {
     if (config.owner !== 'queue')
       throw new WalrusError('TOPIC_MISMATCH', `topic ${config.name} is not a queue; open it with walrus.topic`)
     const shared = new SharedPartition(this.client.memory, place.slot)
-    // One damaged batch must not stop the queue. The service reports it.
-    const raw = new RawPartition(this, config.name, { ...place, skip: true })
+    // A service that skipped damage would forget those jobs for good, so it leaves that to `recovery`. A reader stores nothing, and reports it.
+    const raw = new RawPartition(this, config.name, { ...place, skip: place.skip || this.client.isReadOnly })
     return {
       get first() {
         return raw.first
@@ -74,6 +78,7 @@ export class QueueFiles implements RawServices {
         // A long scan must let this thread do its other work.
         return new Promise((resolve) => void setImmediate(resolve)).then(() => raw.read(offset, bytesMax, use))
       },
+      readRanges: (ranges, bytes, use) => raw.readRanges(ranges, bytes, use),
       append: (batch, isSynced) => {
         const timestampFirst = Date.now()
         const records = batch.subarray(BATCH_HEADER_BYTES)
@@ -84,6 +89,17 @@ export class QueueFiles implements RawServices {
         )
       },
       trim,
+      reserve: {
+        get roomBytes() {
+          return shared.roomBytes
+        },
+        async refill() {
+          shared.isRefillWanted = true
+          shared.callWriter(place.writer)
+          for (let waits = 0; shared.isRefillWanted && waits < REFILL_WAITS_MAX; waits++)
+            await sleep(backoffMs(waits, 1, 100))
+        },
+      },
       close: () => this.reader.closeFile(raw.place),
     }
   }

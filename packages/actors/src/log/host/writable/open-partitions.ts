@@ -172,6 +172,7 @@ export class OpenPartitions {
         isRelayed: this.#options.owned !== undefined,
         hasStore: this.#store !== undefined,
         isScratch: this.#store?.isScratch,
+        isQueue: config.owner === 'queue',
       })
     } catch (error) {
       this.#slots.giveBack(slot)

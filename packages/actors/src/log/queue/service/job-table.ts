@@ -188,6 +188,11 @@ export class JobTable {
     this.setDouble(slot, TIME_MS, timeMs)
   }
 
+  /** The size of the job's record and note. */
+  bytesOf(slot: number): number {
+    return this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
+  }
+
   setNoteBytes(slot: number, bytes: number): void {
     this.liveBytes += bytes - this.int(slot, NOTE_BYTES)
     this.setInt(slot, NOTE_BYTES, bytes)
@@ -245,7 +250,7 @@ export class JobTable {
     this.setInt(slot, TENANT, tenant === undefined ? 0 : this.#holdTenant(tenant))
     this.#byNumber.add(slot)
     this.size++
-    this.liveBytes += this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
+    this.liveBytes += this.bytesOf(slot)
   }
 
   #holdTenant(name: string): number {
@@ -274,7 +279,7 @@ export class JobTable {
     }
     this.#byNumber.delete(slot)
     this.size--
-    this.liveBytes -= this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
+    this.liveBytes -= this.bytesOf(slot)
     this.setInt(slot, FLAGS, FREE)
     this.#free.append(this, slot)
   }

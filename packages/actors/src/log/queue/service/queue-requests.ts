@@ -75,6 +75,7 @@ export const SETTING_RULES: Record<keyof QueueSettings, [Check, string]> = {
   keepMs: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of milliseconds'],
   keepFailedMs: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of milliseconds'],
   keepMax: [isWhole(0, KEPT_JOBS_MAX), `an integer from 0 to ${KEPT_JOBS_MAX}`],
+  keepBytesMax: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of bytes'],
   isPaused: [isBoolean, 'true or false'],
 }
 

@@ -1,10 +1,10 @@
-import { assert, type Timer, WalrusError } from '@walrus-log/core'
+import { assert, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
 import { DueAlarm, type DueClock } from '../../../runtime/due-alarm.js'
 import { closedError } from '../../common/errors.js'
 import {
-  fullQueueRemedy,
   type Grant,
-  JOBS_MAX,
+  isQueueChange,
+  type JobRecord,
   type QueueLog,
   type QueueOperation,
   type QueuePort,
@@ -18,9 +18,10 @@ import { QueueClearing } from './queue-clearing.js'
 import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
+import { noRoomError, QueueWarnings } from './queue-warnings.js'
 import { type Call, QueueWorkers, type Take } from './queue-workers.js'
 
-/** A `result` waits for at most this many checks. */
+/** A `result`, and the end of a clear, wait for at most this many checks. */
 const RESULT_TICKS = 5
 /** The limit on the unanswered requests that are not a worker's. */
 const CALLS_MAX = 100_000
@@ -29,9 +30,6 @@ const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
 const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
-
-/** The `QueueStore.fill` at which the first warning is given. */
-const WARNED_FILL = 0.75
 
 type OpenCall = Call & { reject(error: unknown): void }
 /** Makes an answer once the turn's entry is durable. */
@@ -49,6 +47,7 @@ export class QueueService {
   readonly ended: Promise<Error | undefined>
   readonly #port: QueuePort
   readonly #target: ScheduleTarget
+  readonly #warnings: QueueWarnings
   readonly #dueAlarm: DueAlarm
   readonly #expiryAlarm: DueAlarm
   /** All calls without an answer. */
@@ -58,6 +57,8 @@ export class QueueService {
   #verdicts: Call<'areNew'>[] = []
   /** The calls of `result` that wait, by job. Under -1, the job may not be indexed yet. */
   readonly #awaited = new Map<number, Call<'result'>[]>()
+  /** The last requests of clears. They wait a few checks for the space to be freed, because a command closes the log afterwards. */
+  readonly #clears: (Call<'clear'> | Call<'clearCounted'>)[] = []
   #log: QueueLog | undefined
   #store!: QueueStore
   #workers!: QueueWorkers
@@ -67,13 +68,14 @@ export class QueueService {
   #tickTimer: Timer | undefined
   #pollTimer: Timer | undefined
   #ticks = 0
+  #clearTicks = 0
   #isGranting = true
-  #warnedFill = 0
   #refusal: Error | undefined
 
   constructor(port: QueuePort, target: ScheduleTarget) {
     this.#port = port
     this.#target = target
+    this.#warnings = new QueueWarnings(target.topic, (message) => port.onWarning(message))
     // If the clock is set back, a turn restarts the rate.
     this.#dueAlarm = new DueAlarm(rechecking(port.clock, DUE_RECHECK_MS), this.#requestTurn, this.#requestTurn)
     this.#expiryAlarm = new DueAlarm(rechecking(port.clock, EXPIRY_RECHECK_MS), this.#requestTurn)
@@ -108,6 +110,10 @@ export class QueueService {
     this.#inTurn(() => this.#workers.endPolls(worker))
   }
 
+  get #mayGrant(): boolean {
+    return this.#isGranting && this.#store.room.allowsStarts
+  }
+
   #inTurn(action: (nowMs: number) => void): void {
     this.#inbox.push(action)
     this.#requestTurn()
@@ -140,7 +146,7 @@ export class QueueService {
         await this.#turn()
         for (let parts = 0; parts < EXTRA_PARTS_MAX && this.#store.isCheckpointBehind; parts++)
           await this.#commit([], undefined, clock.dateMs())
-        if (this.#isTurnDue || this.#store.hasWork) continue
+        if (this.#isTurnDue || this.#store.hasWork || this.#store.room.isStale) continue
         // A full index waits for room instead.
         const cancel = this.#store.isFull ? undefined : log.watch(this.#store.seen, this.#requestTurn)
         await this.#untilWoken()
@@ -164,11 +170,15 @@ export class QueueService {
     // Take the calls first, so that each of them sees the jobs that were added before it.
     const inbox = this.#takeInbox()
     const verdicts = this.#verdicts.splice(0)
+    const { room } = store
+    const refilling = room.maybeRefill()
+    if (refilling !== undefined) await refilling
     await store.catchUp(workers.size > 0)
+    store.updateRoom()
     workers.dropEndedEarly()
     if (!store.hasChanges) for (const call of verdicts.splice(0)) this.#answerVerdict(call)
     const nowMs = this.#port.clock.dateMs()
-    state.advance(nowMs)
+    state.advance(nowMs, !room.isExhausted)
     const answers: [Call, Answering][] = []
     for (const item of inbox) {
       const applied = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
@@ -176,34 +186,53 @@ export class QueueService {
       if (answering !== undefined) answers.push([item as Call, answering])
     }
     if (store.isCleaningDue) await store.clean()
-    if (this.#isGranting) workers.grant(nowMs)
+    if (this.#mayGrant) workers.grant(nowMs)
     const takes = workers.takeAnswered()
     const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
     const offered = takes.find(this.#isOffered)
     const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
-    if (store.hasChanges || store.isCommitDue || isOfferStale) await this.#commit(takes, offered, nowMs)
-    assert(!store.hasChanges, 'nothing is answered before it is durable')
+    // Without room, the only changes are duplicates and returned jobs, which a successor would find too.
+    if (!room.isExhausted && (store.hasChanges || store.isCommitDue || isOfferStale))
+      await this.#commit(takes, offered, nowMs)
+    assert(!store.hasChanges || room.isExhausted, 'nothing is answered before it is durable')
     for (const { call, reply } of takes) call.resolve(reply)
     for (const call of verdicts) this.#answerVerdict(call)
     const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
     for (const [job, calls] of finished) {
-      const sent = await views.job(state.table.slotOf(job), false)
-      for (const call of calls) call.resolve(sent)
+      try {
+        const sent = await views.job(state.table.slotOf(job), false)
+        for (const call of calls) call.resolve(sent)
+      } catch (error) {
+        this.#failAtDamage(calls, error)
+      }
     }
-    for (const [call, answering] of answers) call.resolve((await answering(views)) as never)
+    for (const [call, answering] of answers) {
+      try {
+        call.resolve((await answering(views)) as never)
+      } catch (error) {
+        this.#failAtDamage([call], error)
+      }
+    }
+    if (this.#clears.length > 0 && !store.isFreeing) this.#endClears()
     this.#setTimers(nowMs)
-    this.#maybeWarnOfFill()
+    this.#warnings.check(store, nowMs)
   }
 
-  #maybeWarnOfFill(): void {
-    const { fill, state } = this.#store
-    if (fill < WARNED_FILL / 2) this.#warnedFill = 0
-    const reached = fill >= 1 ? 1 : fill >= WARNED_FILL ? WARNED_FILL : 0
-    if (reached <= this.#warnedFill) return
-    this.#warnedFill = reached
-    const { topic } = this.#target
-    const limit = `its index is ${reached === 1 ? 'full, so adds are refused' : `nearly full, and adds will be refused at ${JOBS_MAX}`}`
-    this.#port.onWarning(`queue ${topic} has ${state.table.size} jobs; ${limit}. ${fullQueueRemedy(topic)}`)
+  /** Damage that `recovery` does not skip fails only the calls that need those records. */
+  #failAtDamage(calls: readonly Call[], error: unknown): void {
+    if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+    for (const call of calls) this.#reject(call, error)
+  }
+
+  #endClears(): void {
+    for (const call of this.#clears.splice(0)) call.resolve(0)
+  }
+
+  /** Whether a full disk has room for what the request would store. */
+  #fits(request: QueueOperation): boolean {
+    const { room } = this.#store
+    if (request.op !== 'report') return !room.isExhausted || !isQueueChange(request)
+    return !room.isExhausted && room.spend(request.outcomes.reduce((sum, outcome) => sum + noteBytes(outcome[4]), 0))
   }
 
   /** Leaves reports for the next turn if their results would make the entry too large. */
@@ -232,7 +261,7 @@ export class QueueService {
   async #commit(takes: Take[], offered: Take | undefined, nowMs: number): Promise<void> {
     const store = this.#store
     let isWritten = false
-    const written = store.commit(this.#isGranting ? this.#workers.offer(nowMs) : null)
+    const written = store.commit(this.#mayGrant ? this.#workers.offer(nowMs) : null)
     const onSettled = (): void => {
       isWritten = true
       this.#wake?.()
@@ -278,7 +307,15 @@ export class QueueService {
     const { table } = state
     for (const take of takes) {
       const slots = take.granted.map((job) => table.slotOf(job))
-      const grants = (await lookup.take(table, slots)).map((record, index): Grant => {
+      let records: (JobRecord | null)[] = []
+      try {
+        records = await lookup.take(table, slots)
+      } catch (error) {
+        // The worker's next take returns the jobs without blame, so they wait until the damage is repaired.
+        this.#failAtDamage([take.call], error)
+        this.#port.onFailed(`starting a job of queue ${this.#target.topic}`, error as Error)
+      }
+      const grants = records.map((record, index): Grant => {
         const slot = slots[index]
         return [take.granted[index], table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)]
       })
@@ -292,6 +329,7 @@ export class QueueService {
     const { request } = call
     const { state } = this.#store
     const workers = this.#workers
+    if (this.#store.room.isShort && !this.#fits(request)) return this.#reject(call, noRoomError(this.#target.topic))
     switch (request.op) {
       case 'take':
         return void workers.take(call as Call<'take'>, nowMs)
@@ -328,10 +366,8 @@ export class QueueService {
         return (views) => this.#status(views, nowMs)
       case 'list':
         return (views) => views.list(request)
-      case 'clear': {
-        const count = this.#clearing.clear(request)
-        return () => count
-      }
+      case 'clear':
+        return this.#onCleared(call as Call<'clear'>, this.#clearing.clear(request))
       case 'clearCounted':
         return this.#clearCounted(call as Call<'clearCounted'>)
     }
@@ -366,11 +402,15 @@ export class QueueService {
   /** A failure concerns only this call, because nothing has been removed by then. */
   async #clearCounted(call: Call<'clearCounted'>): Promise<Answering | undefined> {
     try {
-      const count = await this.#clearing.clearCounted(call.request)
-      return () => count
+      return this.#onCleared(call, await this.#clearing.clearCounted(call.request))
     } catch (error) {
       return this.#reject(call, error)
     }
+  }
+
+  #onCleared(call: Call<'clear'> | Call<'clearCounted'>, count: number): Answering | undefined {
+    if (count > 0) return () => count
+    this.#clears.push(call)
   }
 
   #reject(call: Call, error: unknown): undefined {
@@ -414,6 +454,7 @@ export class QueueService {
       ...this.#counts(),
       settings,
       nowMs,
+      isDiskFull: this.#store.room.isShort,
       isFull,
       waitingSinceMs: Number.isFinite(waitingSinceMs) ? waitingSinceMs : null,
       oldestRunning: await views.oldestRunning(),
@@ -424,10 +465,11 @@ export class QueueService {
   /** `nowMs` is the time at which the turn has handed out jobs. */
   #setTimers(nowMs: number): void {
     const { clock, tickMs, pollMs } = this.#port
-    const { state } = this.#store
+    const { state, room, lookup } = this.#store
     this.#dueAlarm.set(state.dueMs(nowMs))
-    this.#expiryAlarm.set(state.expiryMs)
-    if (tickMs !== undefined && (this.#awaited.size > 0 || this.#store.lookup.hasCache || this.#workers.needsTicks))
+    this.#expiryAlarm.set(room.isExhausted ? Number.POSITIVE_INFINITY : state.expiryMs)
+    const isWaiting = this.#awaited.size + this.#clears.length > 0 || (room.isShort && this.#workers.size > 0)
+    if (tickMs !== undefined && (isWaiting || lookup.hasCache || this.#workers.needsTicks))
       this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
     if (pollMs !== undefined && this.#workers.size > 0)
       this.#pollTimer ??= clock.after(pollMs, () => this.#inTurn(this.#endAllPolls))
@@ -437,6 +479,10 @@ export class QueueService {
     this.#tickTimer = undefined
     this.#workers.tick(nowMs)
     this.#store.lookup.age()
+    this.#store.room.isRefillDue = true
+    this.#isTurnDue ||= this.#store.room.isShort
+    if (this.#clears.length === 0) this.#clearTicks = 0
+    else if (++this.#clearTicks >= RESULT_TICKS) this.#endClears()
     if (++this.#ticks % RESULT_TICKS === 0) this.#endResults()
   }
 

@@ -13,6 +13,7 @@ import {
   type JobTable,
   type Lease,
   type NewJob,
+  NOTE_BYTES,
   NUMBER,
   RUNNING,
   TIME_MS,
@@ -37,6 +38,7 @@ export const SETTINGS_DEFAULT: QueueSettings = {
   keepMs: DAY_MS,
   keepFailedMs: 7 * DAY_MS,
   keepMax: 100_000,
+  keepBytesMax: NEVER,
   isPaused: false,
 }
 
@@ -71,6 +73,10 @@ export class QueueState {
   settings = SETTINGS_DEFAULT
   /** When the last job has started. */
   startedMs: number
+  /** A lower limit than `keepBytesMax` for done jobs, while the disk is full. */
+  doneBytesMax = NEVER
+  /** The size of the jobs in each finished state. */
+  readonly finishedBytes = [0, 0, 0, 0, 0, 0]
   readonly #ids: SlotIndex
   readonly #ready: ReadyJobs
   readonly #suspects = new JobList()
@@ -192,6 +198,7 @@ export class QueueState {
     const { table } = this
     const state = table.stateOf(slot)
     this.counts[state]++
+    if (state >= DONE) this.finishedBytes[state] += table.bytesOf(slot)
     if (state === RUNNING) this.#ready.countRunning(slot, 1)
     else if (state === DELAYED) this.#delayed.set(table.double(slot, NUMBER), table.double(slot, TIME_MS))
     else if (state !== WAITING) this.#finished[state].append(table, slot)
@@ -203,6 +210,7 @@ export class QueueState {
     const { table } = this
     const state = table.stateOf(slot)
     this.counts[state]--
+    if (state >= DONE) this.finishedBytes[state] -= table.bytesOf(slot)
     if (state === RUNNING) {
       this.#ready.countRunning(slot, -1)
       table.leases.delete(table.double(slot, NUMBER))
@@ -223,8 +231,15 @@ export class QueueState {
   /** Makes the next entry store the job. Without a `note`, it keeps the one that it has. */
   store(slot: number, note?: StoredNote): void {
     const number = this.table.double(slot, NUMBER)
-    if (note !== undefined) this.table.setNoteBytes(slot, noteBytes(note))
+    if (note !== undefined) this.#setNoteBytes(slot, noteBytes(note))
     if (note !== undefined || !this.changes.jobs.has(number)) this.changes.jobs.set(number, note)
+  }
+
+  #setNoteBytes(slot: number, bytes: number): void {
+    const { table } = this
+    const state = table.stateOf(slot)
+    if (state >= DONE) this.finishedBytes[state] += bytes - table.int(slot, NOTE_BYTES)
+    table.setNoteBytes(slot, bytes)
   }
 
   remove(slot: number): void {
@@ -243,10 +258,10 @@ export class QueueState {
     table.remove(slot)
   }
 
-  /** Makes delayed jobs ready, and removes expired ones. */
-  advance(nowMs: number): void {
+  /** Makes delayed jobs ready, and removes expired ones, if an entry can be written. */
+  advance(nowMs: number, mayExpire: boolean): void {
     this.#readyDue(nowMs)
-    for (const state of FINISHED)
+    for (const state of mayExpire ? FINISHED : [])
       for (let left = EXPIRED_MAX; left > 0 && this.#nextExpiryMs(state) <= nowMs; left--)
         this.remove(this.#finished[state].first)
     // Otherwise a clock that was set back would stop the queue until it has caught up.
@@ -262,7 +277,11 @@ export class QueueState {
 
   #nextExpiryMs(state: number): number {
     if (this.counts[state] === 0) return NEVER
-    return this.counts[state] > this.settings.keepMax ? 0 : this.#expiryMs(this.#finished[state].first)
+    const { keepMax, keepBytesMax } = this.settings
+    const bytesMax = state === DONE ? Math.min(keepBytesMax, this.doneBytesMax) : keepBytesMax
+    return this.counts[state] > keepMax || this.finishedBytes[state] > bytesMax
+      ? 0
+      : this.#expiryMs(this.#finished[state].first)
   }
 
   get expiryMs(): number {

@@ -1,16 +1,15 @@
-import { assert, shown, WalrusError } from '@walrus-log/core'
+import { assert, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { jobHeaderError } from '../../common/job-headers.js'
 import { INDEXED_JOBS_MAX, JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
 import { JobLookup } from './job-lookup.js'
 import {
+  DONE,
   FREE,
   ID_HASH,
   NOTE_AT,
-  NOTE_BYTES,
   NUMBER,
   PAGE_ROWS,
   RECORD_AT,
-  RECORD_BYTES,
   RUNNING,
   STORED_ROW_BYTES,
   type TablePart,
@@ -22,6 +21,7 @@ import {
 import { encodeEntry, itemsOf, LOST_NOTE, newJobOf, type Offer, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
+import { QueueRoom } from './queue-room.js'
 import { Changes, QueueState } from './queue-state.js'
 
 /** The log is not shortened until it has this much garbage. It is trimmed in steps of half as much. */
@@ -30,6 +30,13 @@ const SLACK_BYTES = 16 * 1024 * 1024
 const SLACK_BYTES_MIN = 8192
 /** An estimate of a job's share of the rows and checkpoints. */
 const ROWS_BYTES = 3 * STORED_ROW_BYTES
+/** On a full disk, the slack is this share of the reserve. */
+const SHORT_SLACK_SHARE = 1 / 16
+/** What a copy takes at most beside the job's own bytes, and an entry beside its rows. */
+const COPY_BYTES = 64
+const ENTRY_BYTES = 256
+/** How long cleaning pauses at damage that it may not skip. */
+const DAMAGE_PAUSE_MS = 10_000
 /** A checkpoint is written once a replay would apply this many items after the last one, and an eighth as many as there are jobs. */
 const TAIL_ITEMS = 120_000
 /** A checkpoint must write this many rows for each item that arrives meanwhile, so that a busy queue does not outrun it. Its own parts count too. */
@@ -60,6 +67,7 @@ export class QueueStore {
   seen: number
   readonly records: QueueRecords
   readonly lookup: JobLookup
+  readonly room: QueueRoom
   /** The last entry's. */
   offer: Offer | null
   /** The first job record since the last entry, and whether the offer applies to it. */
@@ -69,7 +77,7 @@ export class QueueStore {
   readonly #log: QueueLog
   readonly #port: StorePort
   readonly #duplicates: Duplicates
-  readonly #slackBytes: number
+  readonly #slackBytesMax: number
   readonly #tailItemsMax: number
   readonly #jobsMax: number
   /** The offset of the last entry. A later one in the log is another service's. */
@@ -85,6 +93,10 @@ export class QueueStore {
   readonly #copies = new Map<number, JobRecord>()
   /** A running job whose record is damaged. Cleaning waits for it. */
   #cleaningAwaits = -1
+  /** When cleaning last met damage that it may not skip. */
+  #damagedMs: number | undefined
+  /** On a full disk: the garbage and the room when cleaning last found its next step too costly. */
+  #declined: { garbageBytes: number; roomBytes: number } | undefined
   #replayFrom: number
   /** The work of a replay since the last checkpoint began, and since the last entry. */
   #tailItems: number
@@ -97,7 +109,8 @@ export class QueueStore {
     const sooner = port.sooner ?? ((amount: number) => amount)
     this.#log = log
     this.#port = port
-    this.#slackBytes = Math.max(sooner(SLACK_BYTES), SLACK_BYTES_MIN)
+    this.room = new QueueRoom(log.reserve)
+    this.#slackBytesMax = Math.max(sooner(SLACK_BYTES), SLACK_BYTES_MIN)
     this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
     this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs())
@@ -221,6 +234,30 @@ export class QueueStore {
     return ((INDEXED_JOBS_MAX / JOBS_MAX) * this.state.table.size) / this.#jobsMax
   }
 
+  /** Call at the start of a turn. On a full disk, a checkpoint would only use up the reserve, and the done jobs stop growing. */
+  updateRoom(): void {
+    const { room, state } = this
+    room.update(state.table)
+    if (!room.isShort) {
+      state.doneBytesMax = Number.POSITIVE_INFINITY
+      this.#declined = undefined
+      return
+    }
+    if (state.doneBytesMax === Number.POSITIVE_INFINITY)
+      state.doneBytesMax = Math.max(state.finishedBytes[DONE], room.bytes / 4)
+    if (this.#checkpoint !== undefined) this.#tailItems = Number.POSITIVE_INFINITY
+    this.#checkpoint = undefined
+  }
+
+  get #slackBytes(): number {
+    return Math.min(this.#slackBytesMax, Math.max(Math.floor(SHORT_SLACK_SHARE * this.room.bytes), SLACK_BYTES_MIN))
+  }
+
+  /** Whether space is about to be freed. */
+  get isFreeing(): boolean {
+    return this.isCleaningDue || this.#isTrimDue || this.#trimming !== undefined
+  }
+
   /** Whether another turn has work, even if nothing happens. */
   get hasWork(): boolean {
     return this.isCommitDue || this.isCleaningDue || (this.isFull && this.state.table.size < this.#jobsMax)
@@ -233,11 +270,13 @@ export class QueueStore {
 
   /** Whether the store needs a `commit` for itself. */
   get isCommitDue(): boolean {
+    if (this.room.isExhausted) return false
     const isOfferUsed = this.offer !== null && this.offered !== undefined
     return isOfferUsed || this.#uncoveredItems >= UNCOVERED_ITEMS || this.#isCheckpointDue || this.#isTrimDue
   }
 
   get #isCheckpointDue(): boolean {
+    if (this.room.isShort) return false
     return this.#checkpoint !== undefined || this.#tailItems > Math.max(this.#tailItemsMax, this.state.table.size / 8)
   }
 
@@ -247,7 +286,7 @@ export class QueueStore {
   }
 
   get #isTrimDue(): boolean {
-    return this.#cleanedBytes >= this.#slackBytes / 2 && this.#trimming === undefined
+    return this.#cleanedBytes >= this.#slackBytes / 2 && this.#trimming === undefined && !this.room.isExhausted
   }
 
   /** Writes all changes as one record, which is atomic. Encodes them before it returns. */
@@ -326,12 +365,51 @@ export class QueueStore {
 
   get isCleaningDue(): boolean {
     const { liveBytes, size, leases } = this.state.table
-    if (this.#cleanedTo >= this.seen || leases.has(this.#cleaningAwaits)) return false
-    return this.#logBytes > 2 * (liveBytes + size * ROWS_BYTES) + this.#slackBytes
+    if (this.#cleanedTo >= this.seen || leases.has(this.#cleaningAwaits) || this.room.isExhausted) return false
+    if (this.#damagedMs !== undefined && Math.abs(this.#port.clock.dateMs() - this.#damagedMs) < DAMAGE_PAUSE_MS)
+      return false
+    if (!this.room.isShort) return this.#logBytes > 2 * (liveBytes + size * ROWS_BYTES) + this.#slackBytes
+    if (this.#declined === undefined) return true
+    const { garbageBytes, roomBytes } = this.#declined
+    return Math.max(this.#garbageBytes - garbageBytes, this.room.bytes - roomBytes) > this.#stepBytes
+  }
+
+  get #stepBytes(): number {
+    return Math.min(SCAN_BYTES, Math.floor(this.#slackBytes / 4))
+  }
+
+  /** What copying all jobs forward would free at least. */
+  get #garbageBytes(): number {
+    const { liveBytes, size } = this.state.table
+    return this.#logBytes - (liveBytes + size * COPY_BYTES) * (1 + ENTRY_BYTES / this.#stepBytes)
   }
 
   /** Makes the next entry copy the jobs among the log's first records, so that one old job does not keep all later records. */
   async clean(): Promise<void> {
+    try {
+      await this.#cleanStep()
+    } catch (error) {
+      // The damage may be in garbage, so the jobs go on, but nothing past it is trimmed until it has been repaired.
+      if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+      this.#copies.clear()
+      this.#damagedMs = this.#port.clock.dateMs()
+      this.#port.onFailed('trimming', error as Error)
+    }
+  }
+
+  /** On a full disk, a step must free enough by itself, or lead to garbage that does. */
+  #isWorthCopying(jobs: Iterable<number>, stepBytes: number): boolean {
+    const { table } = this.state
+    let freedBytes = stepBytes
+    for (const job of jobs) freedBytes -= table.bytesOf(table.slotOf(job)) + COPY_BYTES
+    return freedBytes >= this.#stepBytes / 2 || this.#garbageBytes > this.#slackBytes
+  }
+
+  #decline(): void {
+    this.#declined = { garbageBytes: this.#garbageBytes, roomBytes: this.room.bytes }
+  }
+
+  async #cleanStep(): Promise<void> {
     const { state, records } = this
     const { table } = state
     const live = new Map<number, JobRecord>()
@@ -354,8 +432,9 @@ export class QueueStore {
       }
       if (lost.length > 0) this.#reportDamage(from, to)
     }
-    const stepBytes = Math.min(SCAN_BYTES, this.#slackBytes / 4)
-    const next = await records.scan(this.#cleanedTo, this.seen, stepBytes, { visit, onDamage })
+    const next = await records.scan(this.#cleanedTo, this.seen, this.#stepBytes, { visit, onDamage })
+    if (this.room.isShort && bytes > 0 && !this.#isWorthCopying(live.keys(), bytes)) return this.#decline()
+    this.#declined = undefined
     const running = lost.find((slot) => table.stateOf(slot) === RUNNING)
     if (running !== undefined) {
       this.#cleaningAwaits = table.double(running, NUMBER)
@@ -366,11 +445,13 @@ export class QueueStore {
     const unchanged: number[] = []
     for (const [number, record] of live) {
       const slot = table.slotOf(number)
-      copiedBytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
+      copiedBytes += table.bytesOf(slot)
       if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) break
+      if (!this.room.spend(table.bytesOf(slot) + COPY_BYTES)) break
       if (state.changes.jobs.get(number) === undefined) unchanged.push(slot)
       this.#copies.set(number, record)
     }
+    if (this.#copies.size === 0 && live.size > 0) return this.#decline()
     const notes = await this.lookup.notesOf(table, unchanged)
     for (const [index, slot] of unchanged.entries())
       state.store(slot, table.double(slot, NOTE_AT) < 0 ? null : (notes[index] ?? LOST_NOTE))
@@ -391,6 +472,7 @@ export class QueueStore {
       .catch((error) => this.#port.onFailed('trimming', error))
       .then(() => {
         this.#trimming = undefined
+        this.room.isRefillDue = true
         this.#port.onTrimmed()
       })
   }

@@ -1,6 +1,6 @@
 // Describes the jobs in a table, for a service or a read-only log.
 
-import { Heap } from '@walrus-log/core'
+import { Heap, systemErrorCode } from '@walrus-log/core'
 import {
   JOB_STATES,
   type JobNote,
@@ -10,18 +10,7 @@ import {
   type SentStatus,
 } from '../../common/queue.js'
 import type { JobLookup } from './job-lookup.js'
-import {
-  DONE,
-  type JobTable,
-  NOTE_AT,
-  NOTE_BYTES,
-  NUMBER,
-  RECORD_BYTES,
-  RUNNING,
-  TIME_MS,
-  TRIES,
-  WAITING,
-} from './job-table.js'
+import { DONE, type JobTable, NOTE_AT, NUMBER, RUNNING, TIME_MS, TRIES, WAITING } from './job-table.js'
 
 /** The limit on the inputs and notes in one answer, unless it has only one job. */
 export const ANSWER_BYTES = 8 * 1024 * 1024
@@ -89,7 +78,7 @@ export class QueueViews {
     const listed: number[] = []
     let bytes = 0
     for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
-      bytes += table.int(slot, RECORD_BYTES) + table.int(slot, NOTE_BYTES)
+      bytes += table.bytesOf(slot)
       if (bytes > ANSWER_BYTES && listed.length > 0) break
       listed.push(slot)
     }
@@ -105,7 +94,10 @@ export class QueueViews {
     }
     if (oldest < 0) return null
     const job = table.double(oldest, NUMBER)
-    const [record] = await this.#lookup.recordsOf(table, [oldest])
+    const [record] = await this.#lookup.recordsOf(table, [oldest]).catch((error) => {
+      if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+      return [null]
+    })
     return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)![0] }
   }
 }

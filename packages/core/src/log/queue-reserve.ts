@@ -1,0 +1,127 @@
+// A queue frees space by writing: an entry records what has gone, and copies what is still needed, before the partition can be trimmed. So its
+// partition sets space aside for entries, and refuses jobs first.
+
+import path from 'node:path'
+import { segmentFileName } from '../segment/segment-name.js'
+import { DiskReserve, RESERVE_FILE } from '../storage/disk-reserve.js'
+import type { FileSystem } from '../storage/file-system.js'
+import { fileBytes } from '../storage/publish-file.js'
+import type { PartitionLog } from './partition-log.js'
+
+/** The reserve grows in steps of this size, and has at least one. */
+const STEP_BYTES = 128 * 1024
+/** Enough to copy a whole segment of 8 MiB forward, or the largest record, beside the entries of running jobs. */
+const RESERVE_BYTES_MAX = 24 * 1024 * 1024
+/** Small jobs need a few times their own size for their entries. */
+const RESERVE_PER_BYTE = 4
+/** On a full disk, a segment has this share of the reserve, because a trim leaves the last two. */
+const SEGMENT_SHARE = 1 / 16
+
+const inSteps = (bytes: number): number => Math.ceil(bytes / STEP_BYTES) * STEP_BYTES
+const wholeBytesOf = (logBytes: number): number => Math.min(inSteps(RESERVE_PER_BYTE * logBytes), RESERVE_BYTES_MAX)
+
+/**
+ * Decides which batches a queue's partition accepts, and when it rolls. Owned by the partition's writer, which must write through `fs`.
+ *
+ * Invariant: a batch of jobs is admitted only if the reserve could pay for it, and still have `#wholeBytes`.
+ */
+export class QueueReserve {
+  readonly fs: DiskReserve
+  readonly #directory: string
+  /** The partition's size when it was last measured, plus what it has written while the disk had room. */
+  #logBytes = 0
+  /** The jobs that were admitted since the last write. */
+  #stagedBytes = 0
+  /** While the disk is full: what the reserve needs to admit the last batch of jobs. */
+  #neededBytes: number | undefined
+  /** How many more entries each start a segment, so that the large segments before them can be trimmed. */
+  #rollsLeft = 0
+
+  constructor(fs: FileSystem, directory: string) {
+    this.#directory = directory
+    this.fs = new DiskReserve(fs, path.join(directory, RESERVE_FILE))
+    this.fs.onFull = () => this.#noteFull(0)
+  }
+
+  get #wholeBytes(): number {
+    return wholeBytesOf(this.#logBytes)
+  }
+
+  /** What is left for entries on a full disk; undefined while the disk has room. */
+  get roomBytes(): number | undefined {
+    if (this.#neededBytes === undefined) return undefined
+    try {
+      return this.fs.bytes
+    } catch {
+      return 0
+    }
+  }
+
+  /** Call when the partition has been opened for the first time. An empty one sets nothing aside. */
+  onOpened(log: PartitionLog): void {
+    if (log.offsetNext === 0) return
+    this.#measure(log)
+    this.#fill(this.#wholeBytes)
+  }
+
+  #measure(log: PartitionLog): void {
+    this.#logBytes = log.positionWritten
+    try {
+      for (let at = log.bases.length - 1; at >= 0 && this.#wholeBytes < RESERVE_BYTES_MAX; at--) {
+        const file = path.join(this.#directory, segmentFileName(log.bases[at]))
+        if (log.bases[at] < log.openBaseOffset) this.#logBytes += fileBytes(this.fs, file)
+      }
+    } catch {
+      // The earlier segments have been trimmed.
+    }
+  }
+
+  /** Returns false if the disk has no room for a batch of jobs. */
+  admitsJobs(length: number): boolean {
+    if (!this.#fill(wholeBytesOf(this.#logBytes + length) + inSteps(this.#stagedBytes + length))) return false
+    this.#logBytes += length
+    this.#stagedBytes += length
+    return true
+  }
+
+  /** Call before an entry is staged. Returns whether it should start a new segment. */
+  onEntry(length: number, log: PartitionLog): boolean {
+    if (this.#neededBytes === undefined) {
+      this.#logBytes += length
+      if (this.#fill(this.#wholeBytes)) return false
+    }
+    return this.#rollsLeft-- > 0 || log.positionWritten > SEGMENT_SHARE * this.#wholeBytes
+  }
+
+  /** Call when the staged batches have been written or dropped. */
+  onWritten(): void {
+    this.#stagedBytes = 0
+    if (this.#neededBytes !== undefined) this.fs.fill(this.#wholeBytes)
+  }
+
+  /** Call when the disk may have room again, so that the reserve gets it before another writer does. A trimmed partition needs less. */
+  refill(log: PartitionLog | undefined): void {
+    if (this.#neededBytes === undefined) return
+    const before = this.#wholeBytes
+    if (log !== undefined) this.#measure(log)
+    this.fs.shrink(this.#wholeBytes)
+    this.#fill(this.#neededBytes - before + this.#wholeBytes)
+  }
+
+  #fill(bytes: number): boolean {
+    const { roomBytes } = this
+    // Only a reserve that grows shows that a full disk has room again.
+    if (!this.fs.fill(roomBytes === undefined ? bytes : Math.max(bytes, roomBytes + STEP_BYTES), this.#wholeBytes)) {
+      this.#noteFull(bytes)
+      return false
+    }
+    if (roomBytes !== undefined) this.fs.shrink(bytes)
+    this.#neededBytes = undefined
+    return true
+  }
+
+  #noteFull(bytes: number): void {
+    if (this.#neededBytes === undefined) this.#rollsLeft = 2
+    this.#neededBytes = Math.max(bytes, this.#wholeBytes + STEP_BYTES)
+  }
+}
