@@ -23,8 +23,9 @@ import { type Call, QueueWorkers, type Take } from './queue-workers.js'
 
 /** A `result`, and the end of a clear, wait for at most this many checks. */
 const RESULT_TICKS = 5
-/** The limit on the unanswered requests that are not a worker's. */
-const CALLS_MAX = 100_000
+/** The limit on the unanswered requests that are not a worker's. Waits for results have a lower one, so that they leave room for the others. */
+const CALLS_MAX = 110_000
+const WAITS_MAX = 100_000
 /** The limit on the entries that a checkpoint adds between two turns. */
 const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
@@ -84,8 +85,8 @@ export class QueueService {
 
   handle(request: QueueOperation, process: number): Promise<unknown> {
     if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
-    if (this.#open.size >= CALLS_MAX && !('worker' in request)) {
-      const message = `queue ${this.#target.topic} has ${CALLS_MAX} unanswered calls; wait for fewer results at a time`
+    if (this.#open.size >= (request.op === 'result' ? WAITS_MAX : CALLS_MAX) && !('worker' in request)) {
+      const message = `queue ${this.#target.topic} has ${this.#open.size} unanswered calls; wait for fewer results at a time`
       return Promise.reject(new WalrusError('MAILBOX_FULL', message))
     }
     return new Promise((resolve, reject) => {
