@@ -7,6 +7,8 @@ import { waiting } from '../../../core/test/support/waiting.js'
 import { numbers, valuesOf } from '../face/hosts.js'
 import { kill, openShared, startSharer } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
+import { expectMixedJobs } from './mixed-jobs.js'
+import { expectQueues, writeQueues } from './stored-queues.js'
 
 // Checks a shared log against the last release's processes. See upgrade.test.ts for how that release is built.
 
@@ -58,21 +60,23 @@ async function startService(entry: string, directory: string, name: string, mail
   const child = fork(new URL('./shared-service.js', import.meta.url), [entry, directory, name], { execArgv: [] })
   onTestFinished(() => kill(child))
   const exited = once(child, 'exit')
-  const state = { isOwner: false, rounds: 0, isFinished: false }
+  const state = { isOwner: false, rounds: 0, jobRounds: 0, workers: [] as string[], isFinished: false }
   child.on('message', ({ mail, ...change }: { mail?: string }) => {
     if (mail !== undefined) mailed.add(mail)
     Object.assign(state, change)
   })
   async function until(what: string, isDone: () => boolean): Promise<void> {
-    const failed = exited.then(() => Promise.reject(new Error(`${name} has exited`)))
-    while (!isDone()) await waiting(`${name} ${what}`, Promise.race([once(child, 'message'), failed]))
+    const fail = () => Promise.reject(new Error(`${name} has exited`))
+    while (!isDone()) await waiting(`${name} ${what}`, Promise.race([once(child, 'message'), exited.then(fail)]))
   }
   const service = {
+    name,
     state,
     until,
     progress() {
-      const wanted = state.rounds + ROUNDS_BETWEEN
-      return until('makes progress', () => state.rounds >= wanted)
+      const { rounds, jobRounds } = state
+      // The first round of jobs to end may have begun before this call.
+      return until('makes progress', () => state.rounds >= rounds + ROUNDS_BETWEEN && state.jobRounds >= jobRounds + 2)
     },
     /** Ends the process between two rounds, and returns the values that it wrote. */
     async finish(how: 'close' | 'kill'): Promise<string[]> {
@@ -97,13 +101,17 @@ test.runIf(EARLIER !== undefined)(
     const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: '@walrus-log/actors' }
     const mailed = new Set<string>()
     const written: string[] = []
+    let jobRounds = 0
     let owner = await startService(entries.earlier, directory, 'earlier-first', mailed)
     for (const how of ['close', 'kill'] as const) {
       for (const build of ['present', 'earlier'] as const) {
         const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed)
         await owner.progress()
+        await owner.until(`has a job run by ${next.name}`, () => owner.state.workers.includes(next.name))
+        await next.until(`has a job run by ${owner.name}`, () => next.state.workers.includes(owner.name))
         expect(next.state.isOwner).toBe(false)
         written.push(...(await owner.finish(how)))
+        jobRounds += owner.state.jobRounds
         await next.until('becomes the owner', () => next.state.isOwner)
         await next.progress()
         owner = next
@@ -111,6 +119,7 @@ test.runIf(EARLIER !== undefined)(
     }
     const walrus = await openShared(directory)
     written.push(...(await owner.finish('close')))
+    await expectMixedJobs(walrus, jobRounds + owner.state.jobRounds)
 
     const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
     await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
@@ -141,5 +150,19 @@ test.runIf(EARLIER !== undefined)(
     const counters = await walrus.entities(counter, { topic: 'counters' })
     const counts = await Promise.all(numbers(0, 8).map((key) => counters.get(`present ${key}`).ask.add()))
     expect(counts.reduce((sum, count) => sum + count)).toBe(2 * rounds + counts.length)
+  },
+)
+
+test.runIf(EARLIER !== undefined)(
+  'the last release continues queues with a job in every state and a checkpoint, which this build has written',
+  async () => {
+    const directory = temporaryDirectory()
+    const present = await openShared(directory)
+    await writeQueues(present)
+    await present.close()
+
+    const earlier: typeof import('@walrus-log/actors') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
+    await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+    await expectQueues(walrus, { isRunning: false })
   },
 )
