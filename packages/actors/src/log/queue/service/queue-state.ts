@@ -1,6 +1,6 @@
 import { assert, RateLimit } from '@walrus-log/core'
 import { DueIndex } from '../../../runtime/due-index.js'
-import { type JobNote, type OutcomeKind, type QueueSettings, SUSPECT_CRASHES } from '../../common/queue.js'
+import { isSuspect, type JobNote, type OutcomeKind, type QueueSettings } from '../../common/queue.js'
 import {
   CANCELLED,
   DELAYED,
@@ -202,7 +202,7 @@ export class QueueState {
     if (state === RUNNING) this.#ready.countRunning(slot, 1)
     else if (state === DELAYED) this.#delayed.set(table.double(slot, NUMBER), table.double(slot, TIME_MS))
     else if (state !== WAITING) this.#finished[state].append(table, slot)
-    else if (table.crashesOf(slot) === SUSPECT_CRASHES) this.#suspects.append(table, slot)
+    else if (isSuspect(table.crashesOf(slot))) this.#suspects.append(table, slot)
     else this.#ready.add(slot, isFirst)
   }
 
@@ -216,7 +216,7 @@ export class QueueState {
       table.leases.delete(table.double(slot, NUMBER))
     } else if (state === DELAYED) this.#delayed.delete(table.double(slot, NUMBER))
     else if (state !== WAITING) this.#finished[state].remove(table, slot)
-    else if (table.crashesOf(slot) === SUSPECT_CRASHES) this.#suspects.remove(table, slot)
+    else if (isSuspect(table.crashesOf(slot))) this.#suspects.remove(table, slot)
     else this.#ready.remove(slot, starts)
   }
 
