@@ -3,8 +3,10 @@
 
 import assert from 'node:assert/strict'
 import {
+  isSuspect,
   JOB_STATES,
   type JobState,
+  LAST_CHANCE,
   type Outcome,
   type QueueOperation,
   type QueueSettings,
@@ -44,6 +46,8 @@ export interface Job {
   lease: string | undefined
   /** It still runs, and an entry has stored its cancellation. */
   isCancelling?: boolean
+  /** It is a suspect, and does not run alone. */
+  isBeside?: boolean
   note: string | null
   /** The offset of its record, or of its last copy. */
   recordAt: number
@@ -156,6 +160,7 @@ export class ServiceModel {
       const [, index, tries, crashes, timeMs, stored, note, copy] = row
       Object.assign(job, { state: JOB_STATES[index], tries, crashes, timeMs })
       job.lease = stored === null ? undefined : leaseOf(stored[0], stored[2])
+      job.isBeside = stored?.[5] ?? false
       job.isCancelling = stored?.[3] ?? false
       if (note !== undefined) job.note = noteText(note)
       if (copy !== undefined) job.recordAt = offset
@@ -247,7 +252,8 @@ export class ServiceModel {
       )
     else if (state !== 'done' || job.state === 'done') assert.equal(text, job.note, `${what} has lost its note`)
     const isBlameFair = crashes <= job.crashes + Number((job.lease ?? assumed) !== undefined)
-    assert(isBlameFair || (isCulprit && crashes >= TIMED_OUT), `${what} is blamed for a crash`)
+    const isExcused = job.isBeside && job.crashes === SUSPECT_CRASHES && crashes === LAST_CHANCE
+    assert(isBlameFair || isExcused || (isCulprit && crashes >= TIMED_OUT), `${what} is blamed for a crash`)
     if (state === 'running' && job.state === 'delayed') assert(job.timeMs <= this.dateMsMax, `${what} is early`)
   }
 
@@ -278,14 +284,14 @@ export class ServiceModel {
       if (isRateKept) assert(timeMs - this.#lastStartMs >= 1000 / ratePerSecond - RATE_SLACK_MS, 'the rate is exceeded')
       this.#lastStartMs = isRateKept ? Math.max(timeMs, this.#lastStartMs + 1000 / ratePerSecond) : timeMs
     }
-    for (const job of chosen.filter(({ crashes }) => crashes !== SUSPECT_CRASHES)) {
+    for (const job of chosen.filter(({ crashes }) => !isSuspect(crashes))) {
       const isReady = (other: Job): boolean =>
         other.state === 'waiting' || (other.state === 'delayed' && other.timeMs <= job.timeMs && !changed.has(other))
       const passed = all.find(
         (other) =>
           isReady(other) &&
           (other.added.priority ?? 0) > (job.added.priority ?? 0) &&
-          other.crashes !== SUSPECT_CRASHES &&
+          !isSuspect(other.crashes) &&
           runningOf(other) < concurrencyPerTenant,
       )
       assert(passed === undefined, `job ${job.number} starts before job ${passed?.number}, whose priority is higher`)
@@ -297,14 +303,14 @@ export class ServiceModel {
     const passedBy = this.#passedBy
     if (isOffered || this.settings.concurrencyPerTenant < NO_LIMIT) passedBy.clear()
     for (const job of changed) passedBy.delete(lineOf(job))
-    for (const job of chosen.filter(({ crashes }) => crashes !== SUSPECT_CRASHES))
+    for (const job of chosen.filter(({ crashes }) => !isSuspect(crashes)))
       for (const [line, others] of passedBy) {
         if (!line.startsWith(`${job.added.priority ?? 0}/`)) continue
         assert(!others.has(lineOf(job)), `line ${lineOf(job)} has two turns while ${line} waits`)
         others.add(lineOf(job))
       }
     for (const job of this.jobs.values())
-      if (job.state === 'waiting' && job.crashes !== SUSPECT_CRASHES && !passedBy.has(lineOf(job)))
+      if (job.state === 'waiting' && !isSuspect(job.crashes) && !passedBy.has(lineOf(job)))
         passedBy.set(lineOf(job), new Set())
   }
 

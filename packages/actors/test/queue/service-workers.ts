@@ -2,6 +2,7 @@
 
 import {
   type Grant,
+  isSuspect,
   type Outcome,
   type QueueOperation,
   SUSPECT_CRASHES,
@@ -120,11 +121,12 @@ export class StoryWorker {
       const runs = [...this.runs.values()]
       const jobsOf = (isEnding: boolean): number[] =>
         runs.filter((run) => (run.isAborted || run.hasOutcome) === isEnding).map(({ grant }) => grant[0])
-      const takesSuspect = knowsSuspects && !runs.some(({ grant }) => grant[2] === SUSPECT_CRASHES)
+      const takesSuspect = knowsSuspects && !runs.some(({ grant }) => isSuspect(grant[2]))
       const state = {
         parallel: this.#parallel,
         running: jobsOf(false),
         ending: jobsOf(true),
+        isBeside: takesSuspect && runs.length > 0,
         knowsBlocks: this.id % 8 < 7,
       }
       this.#words.exposeTake(this.#wordAt, sequence)
@@ -178,7 +180,7 @@ export class StoryWorker {
     ]
     run.hasOutcome = true
     if (crashes >= TIMED_OUT) this.#report(run, outcome('retry', [text, null]))
-    else if (record === null || crashes > SUSPECT_CRASHES) this.#report(run, outcome('failed', [text, null]))
+    else if (record === null || (crashes > SUSPECT_CRASHES && !isSuspect(crashes))) this.#report(run, outcome('failed', [text, null]))
     else if (dice < 0.2) this.#report(run, outcome(tries < 2 && dice < 0.15 ? 'retry' : 'failed', [text, 'stack']))
     else if (dice < 0.3) this.#report(run, outcome(dice < 0.25 ? 'postpone' : 'release'))
     else this.#report(run, outcome('done', Buffer.from(text)))
@@ -196,7 +198,7 @@ export class StoryWorker {
       await this.#insist({ op: 'report', worker: this.id, outcomes: sent.map(([, outcome]) => outcome), progress: [] })
       for (const [run] of sent) {
         if (this.runs.get(run.grant[0]) === run) this.runs.delete(run.grant[0])
-        if (run.grant[2] === SUSPECT_CRASHES)
+        if (isSuspect(run.grant[2]))
           void this.#insist({ op: 'wake', worker: this.id, sequence: this.#sequence })
       }
     }

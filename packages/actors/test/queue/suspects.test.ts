@@ -54,3 +54,44 @@ test("suspects that wait for their queue's rate hold up no other queue, and go b
     await kit.advance(10 * MINUTE_MS)
     expect(starts).toEqual(['suspect 100', 'other 150', 'suspect 200', 'own 300'])
   }))
+
+test.for([
+  ['while it waits for a job of another queue', 0],
+  ['after it has started', 1000],
+] as const)('a long suspect that crashes beside other jobs, which came %s, gets a last chance alone', ([, afterMs]) =>
+  withTestKit(async (kit) => {
+    await withSuspects(kit, 1)
+    await (await kit.walrus.queue('others')).add('other', { afterMs })
+    const events: string[] = []
+    const run = async (input: unknown) => {
+      events.push(`${input} starts`)
+      await kit.sleep(2 * MINUTE_MS)
+      events.push(`${input} ends`)
+    }
+    async function work(): Promise<void> {
+      for (const name of ['others', 'jobs']) await kit.walrus.queue(name).then((queue) => queue.work(run)).then(kit.settle)
+    }
+    await work()
+    await kit.advance(MINUTE_MS)
+    expect(events.splice(0).sort()).toEqual(['other starts', 'suspect starts'])
+    await kit.crash()
+    await work()
+    await (await kit.walrus.queue('others')).add('next')
+    await kit.advance(5 * MINUTE_MS)
+    expect(events).toEqual(['other starts', 'other ends', 'suspect starts', 'suspect ends', 'next starts'])
+  }),
+)
+
+test('a suspect that also crashes in its last chance fails', () =>
+  withTestKit(async (kit) => {
+    await withSuspects(kit, 1)
+    const states: unknown[] = []
+    for (let life = 0; life < 3; life++) {
+      const [jobs, others] = [await kit.walrus.queue('jobs'), await kit.walrus.queue('others')]
+      for (const queue of [jobs, others]) queue.work(never)
+      await kit.advance(MINUTE_MS)
+      states.push((await jobs.list('failed'))[0]?.error)
+      await kit.crash()
+    }
+    expect(states).toEqual([undefined, undefined, expect.stringMatching(/HANDLER_CRASHED: 4 workers/)])
+  }))

@@ -106,7 +106,9 @@ export interface TakeRequest {
   knowsSuspects: boolean
   /** Whether the worker may run a suspect now. Such a take waits only briefly. */
   takesSuspect: boolean
-  /** Set by workers that know `TIMED_OUT`, which those of 0.7.0 do not. */
+  /** Whether its suspect, or the one that it takes, runs beside other jobs of its process, or is about to. */
+  isBeside?: boolean | undefined
+  /** Set by workers that know `TIMED_OUT` and `LAST_CHANCE`, which those of 0.7.0 do not. */
   knowsBlocks?: boolean | undefined
 }
 

@@ -88,6 +88,12 @@ export class WorkerWords {
     return wordAt < 0 ? 0 : Atomics.load(this.#words, wordAt + QUEUE_WORKER_CALLS_AT)
   }
 
+  hasWorkersBeside(wordAt: number): boolean {
+    for (let at = QUEUE_WORKERS_AT; at < WORKERS_END; at += QUEUE_WORKER_WORDS)
+      if (at !== wordAt && Atomics.load(this.#words, at) !== FREE) return true
+    return false
+  }
+
   hasCallsBeside(wordAt: number): boolean {
     for (let at = QUEUE_WORKERS_AT; at < WORKERS_END; at += QUEUE_WORKER_WORDS)
       if (at !== wordAt && this.callsOf(at) > 0) return true

@@ -7,8 +7,10 @@ import type { LogClient } from '../client/log-client.js'
 import {
   type Blame,
   type Grant,
+  isSuspect,
   type JobHeader,
   type JobNote,
+  LAST_CHANCE,
   LONG_BLOCK_MS,
   type OutcomeKind,
   PROGRESS_BYTES_MAX,
@@ -94,7 +96,12 @@ export class JobRun implements Watched {
   }
 
   get isSuspect(): boolean {
-    return this.#grant[2] === SUSPECT_CRASHES
+    return this.#grant[2] === SUSPECT_CRASHES || this.isLastChance
+  }
+
+  /** A service of 0.7.0 hands such a job out like any other. */
+  get isLastChance(): boolean {
+    return this.#grant[2] === LAST_CHANCE && this.#host.knowsBlocks
   }
 
   /** Resolves when the handler has returned or timed out, and the run has an outcome. Never rejects. */
@@ -102,7 +109,8 @@ export class JobRun implements Watched {
     const [, , crashes, record] = this.#grant
     if (record === null) return this.#giveUp(damagedError())
     if (crashes >= TIMED_OUT) return this.#fail(blockedError())
-    if (crashes > SUSPECT_CRASHES) return this.#giveUp(crashError(crashes))
+    if (crashes > LAST_CHANCE) return this.#giveUp(crashError(crashes - LAST_CHANCE + SUSPECT_CRASHES + 1))
+    if (crashes > SUSPECT_CRASHES && !isSuspect(crashes)) return this.#giveUp(crashError(crashes))
     const { codec, options, watch } = this.#host
     const { timeoutMs } = options
     let result: unknown

@@ -72,6 +72,7 @@ export class QueueWorker {
   #wokenAt = 0
   /** What the take in flight asks for. */
   #wanted: Wanted | undefined
+  #isBeside = false
   #hasSuspects = false
   #isReporting = false
   /** A draining worker takes no further job. */
@@ -98,9 +99,7 @@ export class QueueWorker {
     this.#contender = {
       wordAt,
       busyUntilMs: () => this.#busyUntilMs(),
-      onTurn: () => {
-        if (this.#wanted !== undefined && this.#wokenAt < this.#sequence && this.#wanted !== this.#wants()) this.#wake()
-      },
+      onTurn: () => this.#maybeTakeAgain(),
     }
     this.#host = {
       client,
@@ -225,7 +224,8 @@ export class QueueWorker {
     if (!client.isClosed) this.#words.setCalls(wordAt, 0)
     this.#host.watch.workers.delete(watched)
     this.#turn.leave(this.#contender)
-    if (this.#suspect === undefined || !this.#calls.has(this.#suspect)) this.#endTurn()
+    // A thread that closes its log may end before its suspect returns.
+    if (this.#suspect === undefined || !this.#calls.has(this.#suspect) || client.isShuttingDown) this.#endTurn()
     // After a failure, the jobs return once the service misses the heartbeats.
     if (!client.isClosed) await this.#service.ask({ op: 'leave', worker, isCrash: false }).catch(() => {})
     await this.#letters?.then((letters) => letters.close()).catch(() => {})
@@ -251,6 +251,7 @@ export class QueueWorker {
       if (isExposed) this.#words.exposeTake(contender.wordAt, sequence)
       let reply: TakeReply | null
       this.#wanted = wanted
+      this.#isBeside = turn.isBeside(contender)
       try {
         reply = await this.#service.ask({
           op: 'take',
@@ -261,6 +262,7 @@ export class QueueWorker {
           ending,
           knowsSuspects: this.#hasSuspects,
           takesSuspect: wanted === 'suspect',
+          isBeside: this.#isBeside,
           knowsBlocks: true,
         })
         failures = 0
@@ -281,7 +283,7 @@ export class QueueWorker {
       if (this.#suspect !== undefined) continue
       if (!this.#wantsTurn()) turn.release(contender)
       // This worker may be unable to get a suspect for long.
-      else if (wanted === 'suspect' && this.#wokenAt < sequence) turn.rest(contender)
+      else if (wanted === 'suspect' && this.#wokenAt < sequence && turn.mayStartSuspect(contender)) turn.rest(contender)
       else turn.request(contender)
     }
   }
@@ -291,6 +293,12 @@ export class QueueWorker {
     // The next free slot is the suspect's.
     if (this.#hasSuspects && this.#calls.size >= this.#parallel) return 'nothing'
     return this.#turn.mayStart(this.#contender) ? 'jobs' : 'nothing'
+  }
+
+  /** Ends the take in flight if the next one would ask for something else. */
+  #maybeTakeAgain(): void {
+    if (this.#wanted === undefined || this.#wokenAt === this.#sequence) return
+    if (this.#wanted !== this.#wants() || this.#isBeside !== this.#turn.isBeside(this.#contender)) this.#wake()
   }
 
   #slots(): number {
@@ -348,8 +356,11 @@ export class QueueWorker {
       }
       if (isExposed && !this.#words.claimStart(contender.wordAt, sequence, index++)) return false
       const run = new JobRun(this.#host, grant, sequence)
-      this.#countCalls(1)
-      if (!(run.isSuspect ? turn.mayStartSuspect(contender) : turn.mayStart(contender))) {
+      if (!run.isSuspect) this.#countCalls(1)
+      const mayStart = run.isSuspect ? turn.mayStartSuspect(contender) && turn.begin(run.isLastChance) : turn.mayStart(contender)
+      if (!mayStart) {
+        // The suspect returns to its queue.
+        this.#hasSuspects ||= run.isSuspect
         this.#countCalls(0)
         break
       }
@@ -374,7 +385,7 @@ export class QueueWorker {
     this.#countCalls(0)
     if (this.#suspect === undefined && this.#wantsTurn()) this.#turn.request(this.#contender)
     this.#turn.onReturned()
-    this.#contender.onTurn()
+    this.#maybeTakeAgain()
     if (this.#runs.get(run.job) === run) return
     this.#maybeEndTurn(run)
     this.#wake()
@@ -382,7 +393,7 @@ export class QueueWorker {
 
   #beginTurn(run: JobRun): void {
     this.#suspect = run
-    this.#turn.begin()
+    this.#countCalls(1)
     if (this.#host.options.timeoutMs === undefined) this.#turnTimer = after(TURN_MS_MAX, () => this.#endTurn())
   }
 

@@ -1,5 +1,7 @@
 // A crash ends all jobs of a thread, and often of its process. So a process runs one suspect at a time, whatever their queues, and its workers start
 // no other job meanwhile. The workers of one thread stand in a line, and the threads compete for a word in shared memory.
+//
+// The other workers wait only briefly, because the suspect may need them. If it crashes after that, it gets a last chance, for which they wait longer.
 
 import type { Timer } from '@walrus-log/core'
 import { after, performance } from '../../runtime/timers.js'
@@ -16,8 +18,10 @@ export const TURN_MS_MAX = 10 * 60_000
 /** A thread that has spent this long on suspects rests, so that other jobs can start. */
 const STREAK_MS_MAX = 2 * EXCLUSION_MS_MAX
 const REST_MS = 10_000
-/** The other workers wait for at most this long at a time. */
-const PAUSE_MS_MAX = STREAK_MS_MAX + EXCLUSION_MS_MAX
+/** A thread changes the word more often than this while it pauses the others, unless it is blocked. */
+const PAUSE_MS_MAX = 2 * EXCLUSION_MS_MAX
+/** The service is told this long before other jobs start beside a suspect, so that it has stored that when one of them crashes. */
+const NOTICE_MS = 5000
 /** Threads do not notify each other. */
 const POLL_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
@@ -28,7 +32,7 @@ export interface Contender {
   readonly wordAt: number
   /** Until when its own running jobs delay its suspect. */
   busyUntilMs(): number
-  /** The answers of `mayStart` and `mayStartSuspect` may have changed. */
+  /** The answers of `mayStart`, `mayStartSuspect` and `isBeside` may have changed. */
   onTurn(): void
 }
 
@@ -56,6 +60,9 @@ export class SuspectTurn {
   #pausedMs = NEVER
   #startedMs = NEVER
   #restUntilMs = 0
+  /** How long the other workers wait for their jobs to finish, and again for the suspect. */
+  #limitMs = EXCLUSION_MS_MAX
+  #isBeside = false
   /** Another thread's turn, and when this thread first saw it. */
   #seenTurn = 0
   #seenMs = 0
@@ -97,15 +104,23 @@ export class SuspectTurn {
     return this.#phase === 'ready' && this.#line[0] === worker
   }
 
+  /** See `TakeRequest`. */
+  isBeside(worker: Contender): boolean {
+    return this.#isBeside && this.#line[0] === worker
+  }
+
   request(worker: Contender): void {
     if (!this.#line.includes(worker) && this.#line.push(worker) === 1) this.#update()
   }
 
-  /** Call when the suspect starts. */
-  begin(): void {
-    this.#phase = 'running'
+  /** Call just before the suspect starts. Returns false if it must not, because the others have yet to wait longer for it. */
+  begin(isLastChance: boolean): boolean {
+    const isEarly = isLastChance && this.#limitMs < TURN_MS_MAX && this.#words.hasCallsBeside(this.#line[0].wordAt)
+    this.#limitMs = isLastChance ? TURN_MS_MAX : EXCLUSION_MS_MAX
+    if (!isEarly) this.#phase = 'running'
     this.#startedMs = performance.now()
     this.#update()
+    return !isEarly
   }
 
   /** Takes the worker out of the line. With `isAgain`, it goes to the end. */
@@ -115,6 +130,8 @@ export class SuspectTurn {
     if (isAgain) this.#line.push(worker)
     if (at === 0) {
       this.#phase = 'waiting'
+      this.#limitMs = EXCLUSION_MS_MAX
+      this.#isBeside = false
       if (this.#line.length > 0 && performance.now() - this.#streakMs >= STREAK_MS_MAX) this.#beginRest()
     }
     if (at === 0 || (isAgain && this.#line.length === 1)) this.#update()
@@ -151,11 +168,7 @@ export class SuspectTurn {
   /** Returns when to look again. */
   #advance(nowMs: number): number {
     const [first] = this.#line
-    if (this.#phase === 'running') {
-      const untilMs = this.#startedMs + EXCLUSION_MS_MAX
-      if (nowMs >= untilMs) this.#resumeOthers()
-      return nowMs < untilMs ? untilMs : NEVER
-    }
+    if (this.#phase === 'running') return this.#whileRunning(nowMs)
     if (first === undefined) {
       this.#streakMs = NEVER
       this.#pausedMs = NEVER
@@ -163,8 +176,10 @@ export class SuspectTurn {
       return NEVER
     }
     this.#phase = 'waiting'
+    this.#isBeside = false
     // The suspect has not come, as in an outage.
-    if (nowMs >= this.#pausedMs + STREAK_MS_MAX) {
+    if (nowMs >= this.#pausedMs + this.#limitMs + EXCLUSION_MS_MAX) {
+      this.#limitMs = EXCLUSION_MS_MAX
       this.#beginRest()
       this.#line.push(this.#line.shift()!)
     }
@@ -183,16 +198,29 @@ export class SuspectTurn {
     this.#pausedMs = pauses ? Math.min(this.#pausedMs, nowMs) : NEVER
     this.#phase = pauses ? 'excluding' : 'draining'
     if (!pauses) return busyUntilMs
-    if (nowMs < this.#pausedMs + EXCLUSION_MS_MAX && this.#words.hasCallsBeside(first.wordAt)) return nowMs + POLL_MS
+    const hasCalls = this.#words.hasCallsBeside(first.wordAt)
+    if (hasCalls && nowMs < this.#pausedMs + this.#limitMs) return nowMs + POLL_MS
     this.#phase = 'ready'
-    return this.#pausedMs + STREAK_MS_MAX
+    this.#isBeside = hasCalls || this.#words.callsOf(first.wordAt) > 0
+    return Math.min(this.#pausedMs + this.#limitMs, nowMs) + EXCLUSION_MS_MAX
+  }
+
+  #whileRunning(nowMs: number): number {
+    const untilMs = this.#startedMs + this.#limitMs
+    const noticeMs = untilMs - NOTICE_MS
+    this.#isBeside ||= nowMs >= noticeMs && this.#words.hasWorkersBeside(this.#line[0].wordAt)
+    if (nowMs >= untilMs) {
+      this.#resumeOthers()
+      return NEVER
+    }
+    this.#acquire(true)
+    return nowMs < noticeMs ? Math.min(noticeMs, nowMs + EXCLUSION_MS_MAX) : untilMs
   }
 
   /** A thread that keeps the word unchanged for too long may be blocked, and loses it. */
   #acquire(pauses: boolean): boolean {
     const { turn } = this.#words
     const holder = holderOf(turn)
-    if (holder === this.#client && isPausing(turn) === pauses) return true
     const isFree = holder < 0 || holder === this.#client || this.#ageMs(turn) >= TURN_MS_MAX
     return isFree && this.#words.changeTurn(turn, this.#client, pauses)
   }

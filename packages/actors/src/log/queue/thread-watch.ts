@@ -52,6 +52,8 @@ export class ThreadWatch {
   private constructor(client: LogClient) {
     this.#words = new WorkerWords(client.memory.words)
     this.#client = client
+    // An earlier thread may have had this slot.
+    this.#words.endPulse(client.client)
   }
 
   static of(client: LogClient): ThreadWatch {

@@ -95,6 +95,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     ending: isList(isCount),
     knowsSuspects: isBoolean,
     takesSuspect: isBoolean,
+    isBeside: isOptional(isBoolean),
     knowsBlocks: isOptional(isBoolean),
   },
   report: {

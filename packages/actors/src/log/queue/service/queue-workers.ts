@@ -2,6 +2,7 @@ import { assert } from '@walrus-log/core'
 import {
   type Blame,
   type Block,
+  LAST_CHANCE,
   type QueueAnswer,
   type QueueOp,
   type QueueOperation,
@@ -152,7 +153,7 @@ export class QueueWorkers {
 
   /** Compares what the worker runs with what the log says. That is all that a takeover needs. */
   take(call: Call<'take'>, nowMs: number): void {
-    const { worker: id, sequence, parallel, running, ending, takesSuspect, knowsBlocks } = call.request
+    const { worker: id, sequence, parallel, running, ending, takesSuspect, isBeside, knowsBlocks } = call.request
     if (this.#left.has(id)) return call.resolve(null)
     const worker = this.#workerOf(id, call.process)
     if (sequence < worker.sequence) return call.resolve(null)
@@ -162,6 +163,7 @@ export class QueueWorkers {
     // The reply with such a job never arrived. A repeated take says nothing about the jobs that its first copy was granted.
     for (const job of lastFirst(worker))
       if (!held.has(job) && leases.get(job)![2] < sequence) this.#end(worker, job, 'release', nowMs)
+    if (isBeside) for (const job of worker.jobs.keys()) this.#markBeside(job)
     const lost = running.filter((job) => !worker.jobs.has(job))
     const cancelled = running.filter((job) => worker.jobs.has(job) && leases.get(job)![3])
     const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0, knowsBlocks: true }
@@ -171,6 +173,20 @@ export class QueueWorkers {
     worker.sequence = sequence
     worker.parallel = parallel
     worker.knowsBlocks = knowsBlocks === true
+  }
+
+  #markBeside(job: number): void {
+    const { state } = this.#store
+    const [slot, lease] = [state.table.slotOf(job), state.table.leases.get(job)!]
+    if (state.table.crashesOf(slot) !== SUSPECT_CRASHES || lease[5]) return
+    lease[4] ??= 0
+    lease[5] = true
+    state.store(slot)
+  }
+
+  /** A worker of 0.7.0 would take `TIMED_OUT` or `LAST_CHANCE` for crashes, and fail the job for good. */
+  get #hasOldWorker(): boolean {
+    return [...this.#workers.values()].some(({ knowsBlocks }) => !knowsBlocks)
   }
 
   beat(call: Call<'beat'>): void {
@@ -201,9 +217,7 @@ export class QueueWorkers {
     const { state } = this.#store
     const { table } = state
     const slot = table.slotOf(job)
-    // A worker of 0.7.0 would take the mark for crashes, and fail the job for good.
-    if (blame === 'culprit' && [...this.#workers.values()].some(({ knowsBlocks }) => !knowsBlocks))
-      return state.end(slot, 'retry', nowMs, 0, [BLOCKED_ERROR, null])
+    if (blame === 'culprit' && this.#hasOldWorker) return state.end(slot, 'retry', nowMs, 0, [BLOCKED_ERROR, null])
     const before = table.crashesOf(slot)
     const crashes = blame === 'culprit' ? TIMED_OUT : before + Number(blame === 'suspect' && before < SUSPECT_CRASHES)
     table.setState(slot, RUNNING, crashes, table.double(slot, TIME_MS))
@@ -266,7 +280,11 @@ export class QueueWorkers {
     const { state } = this.#store
     assert(state.table.leases.get(job)?.[0] === worker.id, "a worker's jobs are those that it has leased")
     worker.jobs.delete(job)
-    state.end(state.table.slotOf(job), kind, nowMs)
+    const slot = state.table.slotOf(job)
+    // Another job may have caused the crash.
+    const isExcused = kind === 'crash' && state.table.leases.get(job)![5] === true && !this.#hasOldWorker
+    if (isExcused) state.table.setState(slot, RUNNING, LAST_CHANCE, state.table.double(slot, TIME_MS))
+    state.end(slot, isExcused ? 'release' : kind, nowMs)
   }
 
   #remove(worker: Worker, kind: 'crash' | 'release', nowMs: number): void {
@@ -364,6 +382,7 @@ export class QueueWorkers {
         const job = state.table.double(slot, NUMBER)
         assert(worker.grantedAt < worker.sequence || take.granted.length > 0, 'a take is granted jobs once')
         state.start(slot, [worker.id, worker.process, worker.sequence, false], nowMs)
+        if (take.call.request.isBeside) this.#markBeside(job)
         take.granted.push(job)
         take.bytes += state.table.int(slot, RECORD_BYTES)
         take.takesSuspect &&= !isSuspect
