@@ -180,7 +180,8 @@ export class StoryWorker {
     ]
     run.hasOutcome = true
     if (crashes >= TIMED_OUT) this.#report(run, outcome('retry', [text, null]))
-    else if (record === null || (crashes > SUSPECT_CRASHES && !isSuspect(crashes))) this.#report(run, outcome('failed', [text, null]))
+    else if (record === null || (crashes > SUSPECT_CRASHES && !isSuspect(crashes)))
+      this.#report(run, outcome('failed', [text, null]))
     else if (dice < 0.2) this.#report(run, outcome(tries < 2 && dice < 0.15 ? 'retry' : 'failed', [text, 'stack']))
     else if (dice < 0.3) this.#report(run, outcome(dice < 0.25 ? 'postpone' : 'release'))
     else this.#report(run, outcome('done', Buffer.from(text)))
@@ -198,8 +199,7 @@ export class StoryWorker {
       await this.#insist({ op: 'report', worker: this.id, outcomes: sent.map(([, outcome]) => outcome), progress: [] })
       for (const [run] of sent) {
         if (this.runs.get(run.grant[0]) === run) this.runs.delete(run.grant[0])
-        if (isSuspect(run.grant[2]))
-          void this.#insist({ op: 'wake', worker: this.id, sequence: this.#sequence })
+        if (isSuspect(run.grant[2])) void this.#insist({ op: 'wake', worker: this.id, sequence: this.#sequence })
       }
     }
     this.#isReporting = false

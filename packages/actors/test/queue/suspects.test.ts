@@ -69,7 +69,11 @@ test.for([
       events.push(`${input} ends`)
     }
     async function work(): Promise<void> {
-      for (const name of ['others', 'jobs']) await kit.walrus.queue(name).then((queue) => queue.work(run)).then(kit.settle)
+      for (const name of ['others', 'jobs'])
+        await kit.walrus
+          .queue(name)
+          .then((queue) => queue.work(run))
+          .then(kit.settle)
     }
     await work()
     await kit.advance(MINUTE_MS)

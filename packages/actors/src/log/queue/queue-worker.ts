@@ -357,7 +357,9 @@ export class QueueWorker {
       if (isExposed && !this.#words.claimStart(contender.wordAt, sequence, index++)) return false
       const run = new JobRun(this.#host, grant, sequence)
       if (!run.isSuspect) this.#countCalls(1)
-      const mayStart = run.isSuspect ? turn.mayStartSuspect(contender) && turn.begin(run.isLastChance) : turn.mayStart(contender)
+      const mayStart = run.isSuspect
+        ? turn.mayStartSuspect(contender) && turn.begin(run.isLastChance)
+        : turn.mayStart(contender)
       if (!mayStart) {
         // The suspect returns to its queue.
         this.#hasSuspects ||= run.isSuspect

@@ -83,7 +83,14 @@ export const wasDueBefore = ({ dueMs }: NewJob, addedMs: number): boolean =>
  * Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready, and `isBeside` marks a suspect
  * that is not alone; 0.7.0 omits both.
  */
-export type Lease = [worker: number, process: number, sequence: number, isCancelled: boolean, waitedMs?: number, isBeside?: boolean]
+export type Lease = [
+  worker: number,
+  process: number,
+  sequence: number,
+  isCancelled: boolean,
+  waitedMs?: number,
+  isBeside?: boolean,
+]
 
 /** The rows of some jobs, and the names of their tenants. */
 export type TablePart = [rows: Uint8Array, tenants: [index: number, name: string][]]
