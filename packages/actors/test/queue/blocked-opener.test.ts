@@ -25,6 +25,28 @@ async function holdJob(queue: JobQueue): Promise<() => Promise<unknown>> {
   }
 }
 
+/** Collects the threads that are started for queues. */
+function watchQueueThreads(): Worker[] {
+  const threads: Worker[] = []
+  const { unref } = Worker.prototype
+  const spy = vi.spyOn(Worker.prototype, 'unref').mockImplementation(function (this: Worker) {
+    if (new Error().stack!.includes('#runThread')) threads.push(this)
+    unref.call(this)
+  })
+  onTestFinished(() => spy.mockRestore())
+  return threads
+}
+
+test('a plain log starts no thread for its queues until a worker has a timeoutMs, and then before its first job', async () => {
+  const threads = watchQueueThreads()
+  const queue = await (await openLog()).queue('jobs')
+  const finish = await holdJob(queue)
+  await queue.add(0, { id: 'timed' })
+  expect(threads).toEqual([])
+  queue.work(() => threads.length, { timeoutMs: 60_000 })
+  expect([await queue.result('timed'), await finish()]).toEqual([1, 1])
+})
+
 describe.each([
   ['a plain log', false],
   ['a shared log', true],
@@ -50,13 +72,7 @@ test("if the queues' thread dies, another one takes over, and workers keep their
   const walrus = await openLog()
   const queue = await walrus.queue('jobs')
   const finish = await holdJob(queue)
-  const threads: Worker[] = []
-  const { unref } = Worker.prototype
-  const spy = vi.spyOn(Worker.prototype, 'unref').mockImplementation(function (this: Worker) {
-    if (new Error().stack!.includes('#runThread')) threads.push(this)
-    unref.call(this)
-  })
-  onTestFinished(() => spy.mockRestore())
+  const threads = watchQueueThreads()
   await expectJobsWhileBlocked(walrus)
   const warned = once(process, 'warning')
   await threads[0].terminate()
