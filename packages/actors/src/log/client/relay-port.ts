@@ -14,7 +14,6 @@ import { closedError } from '../common/errors.js'
 import type { ThreadChannel } from '../common/machine.js'
 import type { RelayedRequest } from '../common/queue.js'
 import { RELAY_RESET, type RelayCalls, type RelayReply, type RelayRequest, relayChannelName } from '../common/relay.js'
-import { pack, unpack } from '../values/msgpack.js'
 import type { LogClient, QueueRoute } from './log-client.js'
 import { ringClients } from './ring-clients.js'
 import { shortcutOf } from './shortcut.js'
@@ -65,11 +64,11 @@ export class RelayPort implements QueueRoute {
   async queue(request: RelayedRequest): Promise<unknown> {
     const { doorbell } = this.#client
     if (doorbell.isClosed) throw closedError()
-    const answer = this.#calls.ask(undefined, 'queue', new Uint8Array(pack(request, 'request')))
+    const answer = this.#calls.ask(undefined, 'queue', request)
     this.#queueCalls++
     doorbell.add(this.#waiter)
     try {
-      return unpack(await answer)
+      return await answer
     } finally {
       if (--this.#queueCalls === 0) {
         // This poll removes the waiter.

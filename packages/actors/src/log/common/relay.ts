@@ -10,6 +10,7 @@
 // `serve` and `send` both post and poll: the reply waits until there is mail for the caller, and about a second if it has senders or is one.
 
 import { isUint8Array } from '@walrus-log/core'
+import type { RelayedRequest } from './queue.js'
 
 /**
  * Bytes from or for the sender with this session. From a shard, null ends that session, and `isProven` says that an append has shown the
@@ -32,8 +33,7 @@ export type RelayReply = [sequence: number, parcels: Parcel[], epoch: number, an
 /** The calls from a thread to its forwarding thread. The queues' thread of a plain log answers `queue` too. */
 export interface RelayCalls {
   relay(topic: string, createdMs: number, partition: number, request: RelayRequest): RelayReply
-  /** A `RelayedRequest` and its answer, in msgpack, because a view would be cloned with all of its buffer. */
-  queue(request: Uint8Array): Uint8Array
+  queue(request: RelayedRequest): unknown
 }
 
 /** Tells a thread that a forwarding thread has begun or ceased to listen. Its calls in flight will not be answered. */

@@ -1,4 +1,11 @@
-import { type AnswerMessage, answerCall, type CallMessage, encodeError, systemErrorCode } from '@walrus-log/core'
+import {
+  type AnswerMessage,
+  answerCall,
+  type CallMessage,
+  encodeError,
+  internStrings,
+  systemErrorCode,
+} from '@walrus-log/core'
 import {
   CLIENT_LIFE_AT,
   CLIENT_OPEN,
@@ -13,7 +20,6 @@ import type { Destination } from '../common/destination.js'
 import type { Machine, ThreadChannel } from '../common/machine.js'
 import type { RelayedRequest } from '../common/queue.js'
 import { RELAY_RESET, type RelayCalls, type RelayReply, relayChannelName } from '../common/relay.js'
-import { pack, unpack } from '../values/msgpack.js'
 
 interface HubTargets extends Pick<Destination, 'relay'> {
   queue(request: RelayedRequest): Promise<unknown>
@@ -69,15 +75,10 @@ export class RelayHub {
       const hasEnded = Atomics.load(words, at + CLIENT_STATE_AT) !== CLIENT_OPEN || words[at + CLIENT_LIFE_AT] !== life
       if (hasEnded || running.has(id)) return
       running.add(id)
-      answerCall(this.#queues, call, post)
+      answerCall(this.#targets, internStrings(call), post)
     })
     this.#channels.set(client, { life, channel })
     channel.post(RELAY_RESET)
-  }
-
-  readonly #queues = {
-    queue: async (request: Uint8Array): Promise<Uint8Array> =>
-      new Uint8Array(pack(await this.#targets.queue(unpack(request) as RelayedRequest), 'answer')),
   }
 
   #relay([, id, , args]: CallMessage, post: (answer: AnswerMessage) => void): void {
