@@ -99,6 +99,8 @@ function isTopic(fs: FileSystem, directory: string): boolean {
   return fs.exists(path.join(directory, CONFIG_FILE)) || fs.exists(path.join(directory, '0'))
 }
 
+const isLostBeginning = ({ kind, offsetTo }: Finding): boolean => kind === 'state' && offsetTo !== undefined
+
 function verifyTopic(
   options: VerifyOptions,
   topic: string,
@@ -112,7 +114,7 @@ function verifyTopic(
   const places = partitionsOf(fs, directory, topic)
   // Without intact settings, the topic's watermarks cannot be identified.
   const isKnown = !settings.some(({ kind }) => kind === 'settings' || kind === 'version')
-  const createdMs = isKnown ? new TopicStore(fs, directory).get(topic).createdMs : undefined
+  const { createdMs, owner } = isKnown ? new TopicStore(fs, directory).get(topic) : {}
   const known = places.map(({ partition }) =>
     createdMs === undefined ? undefined : watermarks.get(watermarkKey(topic, createdMs, partition)),
   )
@@ -127,7 +129,10 @@ function verifyTopic(
   for (const [at, place] of places.entries()) {
     const partition = report.partitions[at]
     if (partition.findings.length === 0) continue
-    if (repair === 'cut' && partition.findings.some(isDamage)) noteLoss(fs, path.join(directory, topic), 'damage')
+    // A lost beginning looks like a trim afterwards, so only the history tells entities and journals that its loss was accepted.
+    const needsHistory = owner !== undefined && owner !== 'queue' && partition.findings.some(isLostBeginning)
+    if (needsHistory || (repair === 'cut' && partition.findings.some(isDamage)))
+      noteLoss(fs, path.join(directory, topic), 'damage')
     unsettle(fs, place.directory)
     pushAll(report.kept, repairPartition(fs, place, partition, repair, nowMs))
     // The stored watermark no longer applies, unless the repair failed.
