@@ -41,7 +41,7 @@ export class WorkerStory<Started extends Process> {
     const process = await this.#stage.start()
     const name = `process ${++this.#members}`
     const queues = new Map<string, Queue>()
-    const call: Member<Started>['call'] = (use, queue = QUEUES[0]) => process.run(() => use(queues.get(queue)!))
+    const call: Member<Process>['call'] = (use, queue = QUEUES[0]) => process.run(() => use(queues.get(queue)!))
     await process.run(async (walrus) => {
       for (const queue of QUEUES) queues.set(queue, await walrus.queue(queue))
       if (options !== undefined)
