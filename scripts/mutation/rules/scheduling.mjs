@@ -107,8 +107,12 @@ export const SCHEDULING_RULES = [
     'false',
   ]),
   gap(REPAIRED, "a gap's sequences are compared with the topic", [DELIVERY, 'if («unchecked !== undefined»)', 'false']),
-  gap(REPAIRED, "a name's earlier item is removed", [STATE, 'if («isAfterGap»)', 'false']),
-  gap(REPAIRED, 'a trimmed checkpoint replaces a damaged one', [STORE, '«gaps === undefined» ? first', 'true']),
+  gap('only its last record', "a name's earlier item is removed", [STATE, 'if («isAfterGap»)', 'false']),
+  gap('a damaged checkpoint loses', 'a trimmed checkpoint replaces a damaged one', [
+    STORE,
+    '«gaps === undefined» ? first',
+    'true',
+  ]),
   gap('not mistaken for identical', 'only lost sequences are matched by content', [
     DELIVERY,
     '«record.occurrence?.isManual !== false»',

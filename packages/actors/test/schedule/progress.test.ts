@@ -1,8 +1,8 @@
 // The scheduler of one host under faults that last. After the advised remedy, every healthy record must be appended once, in order and in time.
 
-import { decodeRecords, Region } from '@walrus-log/core'
-import { expect, test } from 'vitest'
-import { DUE_HEADER, scheduleId } from '#actors/log/common/schedule.js'
+import { decodeRecords, Region, systemErrorCode } from '@walrus-log/core'
+import { describe, expect, test } from 'vitest'
+import { DUE_HEADER, NO_ID, scheduleId } from '#actors/log/common/schedule.js'
 import { decodeEntry } from '#actors/log/schedule/schedule-format.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
@@ -183,30 +183,28 @@ const FAULTS: Record<string, (story: Story) => Promise<number>> = {
   },
 
   async 'a disk that scheduled records have filled'(story) {
-    const { world, known } = story
+    const { world } = story
     world.diskBytes = world.logBytes + 400_000
-    const first = known.length
-    const request = { ...TARGET, client: 0, cancels: [] }
-    const isRefused = (): Promise<boolean> => {
-      const probe = {
-        ...request,
-        request: world.clock.nowMs(),
-        items: [itemOf('tick'.padEnd(20_000), 1e15, { name: 'probe', replace: true })],
-      }
-      return world.settled(
-        world.scheduler.handle(probe).then(
-          () => false,
-          ({ code }) => code === 'DISK_FULL',
-        ),
-      )
+    const names: string[] = []
+    const tryToAdd = async (bytes: number): Promise<string> => {
+      const name = `filler ${names.length}`
+      const items = [itemOf(name.padEnd(bytes), world.dateMs() + 1e9, { name })]
+      const adding = world.scheduler.handle({ ...TARGET, client: 0, request: world.clock.nowMs(), items, cancels: [] })
+      const outcome = await world.settled(adding.then(() => 'added', systemErrorCode))
+      if (outcome === 'added') names.push(name)
+      return outcome
     }
-    while (!(await isRefused())) await story.schedule(5, () => 1e9, 2000)
+    for (const bytes of [4000, 0]) while ((await tryToAdd(bytes)) === 'added');
     if (world.below(2) === 0) world.restart()
     await story.last()
-    await story.cancel(known.slice(first).filter((_, at) => at % 3 > 0))
+    expect(await tryToAdd(100_000)).toBe('DISK_FULL')
+    // This client does not retry.
+    const cancelNames = names.filter((_, at) => at % 3 > 0)
+    const cancels = cancelNames.map(() => NO_ID)
+    await world.settled(world.scheduler.handle({ ...TARGET, client: 1, request: 0, items: [], cancels, cancelNames }))
     await world.pass(RETRY_MS)
-    expect(await isRefused()).toBe(false)
-    await story.cancel([...known.splice(first), { ...known[0], name: 'probe' }])
+    expect(await tryToAdd(20_000)).toBe('added')
+    await story.send({ cancelNames: names })
     return 0
   },
 
@@ -265,17 +263,48 @@ test.each(Object.keys(FAULTS))('the scheduler makes progress after the remedy fo
   expect((await runSeeds(usual, (seed) => runStory(seed, FAULTS[name]))).failed).toEqual([])
 })
 
-test('after a repair, records whose entries are intact are not mistaken for identical ones that are pending', async () => {
-  const world = new ScheduleWorld(1, undefined, true)
-  world.addPartitions('a', 1)
-  // Each step appends two of these.
-  const items = Array.from({ length: 16 }, () => itemOf('same'.padEnd(600_000), world.dateMs() + 1000))
-  await world.settled(jobClientOf(world, 'a')({ items }))
-  while (world.textsOf('a').length < 6) await world.pass(1)
-  world.refusing.add('a')
-  world.damaged.add(world.batches.find(({ bytes }) => Buffer.from(bytes).includes('digests'))!.first)
-  world.repair()
-  world.refusing.clear()
-  await world.pass(RETRY_MS)
-  expect(world.textsOf('a')).toHaveLength(items.length)
+describe('after a repair', () => {
+  function worldWith(): { world: ScheduleWorld; send: Story['send']; damage(text: string): void } {
+    const world = new ScheduleWorld(1, undefined, true)
+    world.addPartitions('a', 1)
+    const send = jobClientOf(world, 'a')
+    const damage = (text: string): void =>
+      void world.damaged.add(world.batches.find(({ bytes }) => Buffer.from(bytes).includes(text))!.first)
+    return { world, send: (calls) => world.settled(send(calls)), damage }
+  }
+
+  test('records whose entries are intact are not mistaken for identical ones that are pending', async () => {
+    const { world, send, damage } = worldWith()
+    // Each step appends two of these.
+    const items = Array.from({ length: 16 }, () => itemOf('same'.padEnd(600_000), world.dateMs() + 1000))
+    await send({ items })
+    while (world.textsOf('a').length < 6) await world.pass(1)
+    world.refusing.add('a')
+    damage('digests')
+    world.repair()
+    world.refusing.clear()
+    await world.pass(RETRY_MS)
+    expect(world.textsOf('a')).toHaveLength(items.length)
+  })
+
+  test('an id has only its last record, although the replacement before that is lost', async () => {
+    const { world, send, damage } = worldWith()
+    for (const text of ['<first>', '<second>', '<third>'])
+      await send({ items: [itemOf(text, world.dateMs() + 1000, { name: 'x', replace: true })] })
+    damage('<second>')
+    world.repair()
+    await world.pass(RETRY_MS)
+    expect(world.textsOf('a')).toEqual(['<third>'])
+  })
+
+  test('a damaged checkpoint loses nothing if the one before is trimmed, but still exists', async () => {
+    const { world, send, damage } = worldWith()
+    await send({ items: [itemOf('old', world.dateMs() + 60_000)] })
+    for (let round = 0; round < 5; round++) await send({ items: [itemOf('now'.padEnd(20_000), 0)] })
+    await world.pass(RETRY_MS)
+    damage('progressSinceMs')
+    world.repair()
+    await world.pass(60_000)
+    expect(world.textsOf('a')).toEqual([...Array(5).fill('now'), 'old'])
+  })
 })
