@@ -1,12 +1,15 @@
 // A process of either build that uses every part of a shared log, and reports to `shared.test.ts`. It exits with 1 if a call fails.
 
 import assert from 'node:assert/strict'
+import { setTimeout as pause } from 'node:timers/promises'
 import { startMixedJobs } from './mixed-jobs.js'
 
 const [entry, directory, name] = process.argv.slice(2)
 /** @type {typeof import('@walrus-log/actors')} */
 const { Walrus, defineJournaledActor } = await import(entry)
 const KEYS = 8
+/** Leaves the other work most of the machine. */
+const JOBS_PAUSE_MS = 200
 
 /** @param {object} message */
 const report = (message) => void process.send?.(message)
@@ -52,7 +55,8 @@ process.on('message', async (step) => {
 })
 
 async function useQueues() {
-  for (let round = 0; !isFinished; round++) report({ workers: await jobs.round(round), jobRounds: round + 1 })
+  for (let round = 0; !isFinished; round++, await pause(JOBS_PAUSE_MS))
+    report({ workers: await jobs.round(round), jobRounds: round + 1 })
 }
 const usingQueues = useQueues()
 
