@@ -288,7 +288,7 @@ export class ServiceStory implements Stage {
       const job: Added = { id, input, isRedriven: random() < 0.2 }
       if (random() < 0.7) job.tenant = oneOf(random, ['a', 'a', 'b', 'c'])
       if (random() < 0.3) job.priority = oneOf(random, [-1, 1])
-      if (random() < 0.15) job.dueAt = world.clock.dateMs() + below(random, 8000) - 500
+      if (random() < 0.15) job.dueAt = world.clock.dateMs() + below(random, 10_000) - 2500
       this.#ids.push(id)
       return job
     })
