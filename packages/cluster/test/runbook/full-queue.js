@@ -1,4 +1,4 @@
-// Fills a small disk beside a queue, and applies the remedy that the warning advises. Run it in a mount namespace of its own.
+// Fills a small disk beside a queue, and applies the remedy that it is given. Run it in a mount namespace of its own.
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -8,7 +8,7 @@ import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Walrus } from '../../../../dist/index.js'
 
-const [disk, filler, kind] = process.argv.slice(2)
+const [disk, filler, kind, remedy] = process.argv.slice(2)
 const COMMAND = fileURLToPath(new URL('../../../../dist/command/main.js', import.meta.url))
 const INPUT = 'x'.repeat(100_000)
 
@@ -16,10 +16,6 @@ execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=48m', 'tmpfs', disk])
 const open = () => Walrus.open(path.join(disk, 'data'), { shared: kind === 'shared', writerThreadsMax: 1 })
 /** @param {string} line */
 const run = (line) => String(execFileSync(process.execPath, [COMMAND, ...line.split(' ').slice(1)], { cwd: disk }))
-let warned = ''
-process.on('warning', ({ message }) => {
-  warned += `${message}\n`
-})
 
 let walrus = await open()
 let mails = await walrus.queue('mails')
@@ -54,8 +50,7 @@ await worker.close()
 
 const described = kind === 'shared' ? run('walrus queue describe mails') : ''
 if (kind !== 'shared') await walrus.close()
-const [advised] = /(?<=')walrus queue clear [^']*/.exec(warned) ?? [warned]
-run(advised.replace('STATE', 'failed'))
+run(remedy.replace('STATE', 'failed'))
 if (kind !== 'shared') {
   // The command itself has freed the space.
   assert(fs.statfsSync(disk).bavail * 4096 > 4 * 2 ** 20)
@@ -67,4 +62,4 @@ mails.work(() => 'sent')
 assert.equal(await mails.result(added[added.length - 1]), 'sent')
 assert.equal((await mails.get('next week'))?.state, 'delayed')
 await walrus.close()
-console.log(JSON.stringify({ warned, described }))
+console.log(described)

@@ -20,13 +20,13 @@ test.runIf(canMount).each([
   ['another program', 'shared'],
 ])(`${disk.title}, because of %s: in a %s log, jobs run, and clearing makes room`, async (filler, kind) => {
   const script = fileURLToPath(new URL('./full-queue.js', import.meta.url))
-  const running = promisify(execFile)('unshare', ['-rm', process.execPath, script, temporaryDirectory(), filler, kind])
+  const remedy = disk.command('walrus queue clear').replace('QUEUE', 'mails')
+  const command = [process.execPath, script, temporaryDirectory(), filler, kind, remedy]
+  const running = promisify(execFile)('unshare', ['-rm', ...command])
   onTestFinished(() => void running.child.kill('SIGKILL'))
-  const { warned, described } = JSON.parse((await running).stdout)
-  expect(advice('actors/log/queue/service/queue-warnings.ts', 'queue clear', warned)).toBe(
-    disk.command('walrus queue clear').replace('QUEUE', 'mails'),
-  )
-  if (kind === 'shared') expect(described).toContain('The disk of mails is full')
+  const { stdout, stderr } = await running
+  expect(advice('actors/log/queue/service/queue-warnings.ts', 'queue clear', stderr)).toBe(remedy)
+  if (kind === 'shared') expect(stdout).toContain('The disk of mails is full')
 })
 
 test(`${index.title}: adds are refused, and work again once jobs have been cleared`, async () => {

@@ -75,9 +75,9 @@ export interface NewJob {
 /** A due time that is at most this much before the job was added is left as it is, which saves a row. */
 const PAST_MS = 1000
 
-/** Whether the job's wait counts from `addedMs` instead of its due time. */
-export const wasDueBefore = ({ dueMs }: NewJob, addedMs: number): boolean =>
-  dueMs !== undefined && dueMs < addedMs - PAST_MS
+/** Whether the job's wait counts from when it was added, instead of its due time. */
+export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
+  dueMs !== undefined && dueMs < timestampMs - PAST_MS
 
 /**
  * Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready, and `isBeside` marks a suspect

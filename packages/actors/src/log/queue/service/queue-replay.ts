@@ -1,5 +1,6 @@
 import { INDEXED_JOBS_MAX } from '../../common/queue.js'
 import {
+  isOverdue,
   JobTable,
   type NewJob,
   NOTE_AT,
@@ -9,7 +10,6 @@ import {
   TIME_MS,
   TRIES,
   WAITING,
-  wasDueBefore,
 } from './job-table.js'
 import { type Entry, type EntryHead, headersOf, itemsOf, newJobOf, noteBytes, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned } from './queue-records.js'
@@ -104,7 +104,7 @@ export class QueueReplay {
 
   /** Like `QueueState.admit`, it counts a job's wait from no earlier than its timestamp. */
   #addUndecided(job: NewJob): void {
-    this.table.add(wasDueBefore(job, job.timestampMs) ? { ...job, dueMs: job.timestampMs } : job)
+    this.table.add(isOverdue(job) ? { ...job, dueMs: job.timestampMs } : job)
   }
 
   get isFull(): boolean {

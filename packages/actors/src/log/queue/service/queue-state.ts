@@ -9,6 +9,7 @@ import {
   FREE,
   ID_HASH,
   type IdHash,
+  isOverdue,
   JobList,
   type JobTable,
   type Lease,
@@ -19,7 +20,6 @@ import {
   TIME_MS,
   TRIES,
   WAITING,
-  wasDueBefore,
 } from './job-table.js'
 import { noteBytes, type StoredNote } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
@@ -166,8 +166,8 @@ export class QueueState {
     this.#readyDue(addedMs)
     const slot = table.add(job)
     // It could not start before it was added. A replay cannot tell when that was, because the sender's clock may be ahead.
-    if (wasDueBefore(job, addedMs)) {
-      table.setDouble(slot, TIME_MS, addedMs)
+    if (isOverdue(job)) {
+      table.setDouble(slot, TIME_MS, Math.max(job.dueMs!, addedMs))
       this.store(slot)
     }
     this.#ids.add(slot)

@@ -6,6 +6,7 @@ import {
   DONE,
   FREE,
   ID_HASH,
+  isOverdue,
   NOTE_AT,
   NUMBER,
   PAGE_ROWS,
@@ -16,7 +17,6 @@ import {
   TIME_MS,
   TRIES,
   WAITING,
-  wasDueBefore,
 } from './job-table.js'
 import { encodeEntry, itemsOf, LOST_NOTE, newJobOf, type Offer, type Row } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
@@ -185,7 +185,7 @@ export class QueueStore {
     // A successor that lacks the entry in flight must come to the same decision.
     if (this.#writing !== undefined && (this.#writing.freedIds.has(job.idHash[0]) || state.find(job.idHash) >= 0))
       return false
-    if (this.#writing !== undefined && wasDueBefore(job, Math.min(job.timestampMs, nowMs))) return false
+    if (this.#writing !== undefined && isOverdue(job)) return false
     const slot = state.admit(job, nowMs)
     if (stored[2] !== null && slot >= 0) this.#checkHeader(stored[0], headers)
     // A successor must be able to start the job in the last entry's state.
