@@ -151,16 +151,23 @@ test.each(['put back', 'repaired'])(
     if (how === 'repaired') await repair(dir, 'skip')
     const mails = await (await openInlineLog(dir)).topic<string>('mails')
     const run = (id: string): Promise<string> => codeOf(mails.runScheduled(id))
-    expect(await run('0')).toBe('resolved')
+    expect(await run('4')).toBe('resolved')
     if (how === 'repaired') expect(warnings.join()).toMatch(/has lost \d pending records of topic mails/)
     else {
       expect(await run('1')).toBe('SEGMENT_CORRUPT')
       for (const file of files) fs.renameSync(path.join(aside, path.basename(file)), file)
     }
-    for (const id of ['1', '2', '3', '4']) expect(await run(id)).toBe('resolved')
+    // The first segment goes missing too, while the log is open.
+    if (how === 'put back') {
+      const [oldest] = segmentsOf(dir, SCHEDULED)
+      fs.renameSync(oldest, path.join(aside, 'oldest'))
+      expect(await run('0')).toBe('SEGMENT_CORRUPT')
+      fs.renameSync(path.join(aside, 'oldest'), oldest)
+    }
+    for (const id of ['0', '1', '2', '3']) expect(await run(id)).toBe('resolved')
     await untilPasses(async () => expect((await mails.stats()).scheduled).toBe(0))
     const appended = (await valuesOf(mails)).map(([id]) => id).join('')
-    expect(appended).toBe(how === 'repaired' ? '0234' : '01234')
+    expect(appended).toBe(how === 'repaired' ? '4023' : '40123')
   },
 )
 

@@ -6,7 +6,9 @@ import {
   batchRecordCount,
   batchRecordOffset,
   batchRecordsEnd,
+  type CursorEntry,
   emptyRecordParts,
+  type ReadGap,
   Region,
   readRecord,
   systemErrorCode,
@@ -15,6 +17,12 @@ import {
 
 /** The offsets [from, to), whose loss the operator has accepted with a repair or with `recovery: 'skip'`. */
 export type LostRange = [from: number, to: number]
+
+/** The current entries among a part of the cursor log, and its gaps. */
+export interface CursorsReply {
+  entries: CursorEntry[]
+  gaps: ReadGap[]
+}
 
 /** The error of a read that begins in a lost range. Any other damage may still be undone, so its reader must wait. */
 export function lostRangeError(topic: string, range: LostRange, effect = 'restore a backup'): WalrusError {

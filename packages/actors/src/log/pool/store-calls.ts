@@ -4,7 +4,6 @@ import {
   alterTopic,
   type CompactionPass,
   type CompressStep,
-  type CursorEntry,
   CursorTable,
   cleanedOffset,
   type EncodedError,
@@ -46,7 +45,7 @@ import {
   type WrittenEnd,
 } from '@walrus-log/core'
 import { type OpeningCalls, openingCalls, type TopicFiles } from '../common/opening-calls.js'
-import type { LostRange } from '../common/visit-values.js'
+import type { CursorsReply, LostRange } from '../common/visit-values.js'
 import { type ForgetReply, type ForgetRequest, forget } from './forget-task.js'
 import {
   type CompactRequest,
@@ -158,11 +157,6 @@ function waitBeyond(timeMs: number): void {
   for (let leftMs = timeMs - Date.now(); leftMs >= 0 && leftMs < CLOCK_BACK_MS_MAX; leftMs = timeMs - Date.now()) {
     Atomics.wait(pause, 0, 0, leftMs + 1)
   }
-}
-
-export interface CursorsReply {
-  entries: CursorEntry[]
-  gaps: ReadGap[]
 }
 
 export interface BatchesRequest {

@@ -17,7 +17,7 @@ import {
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
-import type { CursorsReply } from '../../pool/store-calls.js'
+import type { CursorsReply } from '../../common/visit-values.js'
 import { highWatermark } from '../../read/reader.js'
 import { CursorWriter } from '../cursor-writer.js'
 

@@ -9,6 +9,8 @@ import {
   systemErrorCode,
   type TopicConfig,
   type TopicRequest,
+  verifyCommand,
+  WalrusError,
 } from '@walrus-log/core'
 import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -18,6 +20,7 @@ import type { ScheduleLog, ScheduleTarget } from '../../common/schedule.js'
 import type { SharedPartition } from '../../common/shared-partition.js'
 import { lostRangeError } from '../../common/visit-values.js'
 import type { ReaderPool } from '../../pool/reader-pool.js'
+import type { BatchesReply, BatchesRequest } from '../../pool/store-calls.js'
 
 export interface HostServices {
   client: LogClient
@@ -92,6 +95,13 @@ export function partitionReader(
   let known: ReadPosition[] = []
   /** Reused by all scans, so that replaying the schedule at a restart does not allocate a buffer for each read. */
   let window: SharedArrayBuffer | undefined
+  const read = (request: BatchesRequest): Promise<BatchesReply> =>
+    pool.store.readBatches(request).catch((cause) => {
+      const { from: offset } = request
+      if (offset < shared.firstOffset || !/^(ENOENT|OFFSET_OUT_OF_RANGE)$/.test(systemErrorCode(cause))) throw cause
+      const message = `${directory} lacks the segment with offset ${offset}; put it back, or accept the loss with '${verifyCommand(directory, 'partition', 'skip')}'`
+      throw new WalrusError('SEGMENT_CORRUPT', message, { offset, cause })
+    })
   return async (from, bytesMax, isScan) => {
     if (isScan) window ??= new SharedArrayBuffer(bytesMax)
     const into = isScan ? window : undefined
@@ -99,10 +109,10 @@ export function partitionReader(
     if (known[0]?.baseOffset !== end.baseOffset) known = []
     const near = known.findLast(({ offset }) => offset <= from)
     const request = { directory, from, bytesMax, into, end, near, skip }
-    const { batches, positions, gap } = await pool.store.readBatches(request).catch((error) => {
+    const { batches, positions, gap } = await read(request).catch((error) => {
       // Retry without the `near` hint, because the search that started there may have hit an unrelated corrupt batch.
       if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
-      return pool.store.readBatches({ ...request, near: undefined })
+      return read({ ...request, near: undefined })
     })
     if (gap !== undefined) throw lostRangeError(topic, [gap.from, gap.to])
     for (const found of positions) {
