@@ -2,6 +2,7 @@ import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../log/append/own-producer.js'
 import type { TopicOptions } from '../log/common/options.js'
 import { openOwnedTopic } from '../log/owned-topic.js'
+import { acceptedDamageOf } from '../log/read/accepted-damage.js'
 import type { LogRecord } from '../log/read/batch.js'
 import type { Topic } from '../log/topic.js'
 import { CODECS } from '../log/values/codec.js'
@@ -87,6 +88,7 @@ export class JournalLog {
       next: this.offsetNext,
       sequenceNext: this.#sequenceNext,
       read: (from) => this.#read(from),
+      mayLackBeginning: async () => (await acceptedDamageOf(this.#topic, 0)).mayLackBeginning,
     }
   }
 
@@ -143,7 +145,9 @@ export class JournalLog {
   async *#read(from: number): AsyncGenerator<Iterable<JournalRecord>, void, undefined> {
     const { id } = this.#producer
     for await (const batch of this.#topic.read({ from, partition: 0 })) {
-      // Skip gap markers. Recovery detects a gap from the missing offsets.
+      if (batch.gap === 'data-loss')
+        yield [{ offset: batch.from, gapTo: batch.to, isSnapshot: false, value: undefined }]
+      // Recovery detects a trim from the missing offsets.
       if (batch.gap !== undefined) continue
       if (batch.producerId !== id) throw foreign(this.name, batch.baseOffset)
       yield recordsOf(batch, batch.sequenceShift)

@@ -57,6 +57,11 @@ export class OwnJournal implements JournalStore {
       apply: this.#apply,
       migrate: (what, value, version) => migrateStored(this.#options, what, value, version),
       window: Number.isFinite(snapshotEvery) ? snapshotEvery + WINDOW_RECORDS : WINDOW_RECORDS,
+      onLost: (from, to) =>
+        processWarning(
+          `journal ${log.name} has lost offsets ${from} to ${to - 1}, so its actor continues without those events; restore a backup if you need them`,
+          'WALRUS_SNAPSHOT',
+        ),
     })
     this.#sinceSnapshot = recovered.events
     return recovered

@@ -10,6 +10,8 @@ export interface JournalRecord {
   /** The version of the definition that wrote it. Default: 1. */
   readonly version?: number
   readonly value: unknown
+  /** Set if this is no record, but a gap up to this offset, whose loss the operator has accepted. */
+  readonly gapTo?: number
 }
 
 /** The stored records of a journal. */
@@ -22,6 +24,8 @@ export interface JournalRecords {
   readonly sequenceNext?: number
   /** Reads from an offset to the end. A record is valid only until the next batch is read. */
   read(from: number): AsyncIterable<Iterable<JournalRecord>>
+  /** See `AcceptedDamage`. */
+  mayLackBeginning?(): Promise<boolean>
 }
 
 export interface RecoveryRules<State, Event> {
@@ -34,6 +38,8 @@ export interface RecoveryRules<State, Event> {
   migrate?(what: 'state' | 'event', value: unknown, version: number): unknown
   /** How many records at the end are searched first for a snapshot. */
   window: number
+  /** Called for each range of offsets that the state will lack. `to` is exclusive. */
+  onLost?(from: number, to: number): void
 }
 
 export interface RecoveredState<State> {
@@ -44,24 +50,35 @@ export interface RecoveredState<State> {
   readonly snapshot: number
 }
 
-/** Restores the newest snapshot, and applies each later event once and in order. Throws if an event is missing. */
+/** Restores the newest snapshot, and applies each later event once and in order. Throws if an event is missing, unless its loss was accepted. */
 export async function recover<State, Event>(
   journal: JournalRecords,
   rules: RecoveryRules<State, Event>,
 ): Promise<RecoveredState<State>> {
   const { first, next } = journal
   const snapshot = await newestSnapshot(journal, rules.window)
-  if (snapshot < 0 && first > 0) throw missing(journal, 0)
-  let offsetNext = Math.max(snapshot, 0)
+  if (snapshot < 0 && first > 0) {
+    // A repair may have taken the snapshot that covered the trimmed events.
+    if (!(await hasGap(journal)) && !(await journal.mayLackBeginning?.())) throw missing(journal, 0)
+    rules.onLost?.(0, first)
+  }
+  let offsetNext = Math.max(snapshot, first)
   if (offsetNext === next) return { state: rules.initial(), events: 0, snapshot }
   let state: State | undefined
   let events = 0
-  let sequenceNext = 0
+  /** Undefined after a gap. */
+  let sequenceNext: number | undefined = 0
   if (snapshot < 0) state = rules.initial()
   for await (const batch of journal.read(offsetNext)) {
     for (const record of batch) {
-      const { offset, sequence = offset } = record
-      if (offset !== offsetNext && sequence !== sequenceNext) throw missing(journal, offsetNext)
+      const { offset, sequence = offset, gapTo } = record
+      if (gapTo !== undefined) {
+        rules.onLost?.(offset, gapTo)
+        offsetNext = gapTo
+        sequenceNext = undefined
+        continue
+      }
+      if (offset !== offsetNext && sequence !== (sequenceNext ?? sequence)) throw missing(journal, offsetNext)
       offsetNext = offset + 1
       sequenceNext = sequence + 1
       if (offset === snapshot) state = restored(journal, record, rules)
@@ -72,7 +89,8 @@ export async function recover<State, Event>(
     }
     if (offsetNext >= next) break
   }
-  if (offsetNext < next && sequenceNext < (journal.sequenceNext ?? next)) throw missing(journal, offsetNext)
+  if (offsetNext < next && sequenceNext !== undefined && sequenceNext < (journal.sequenceNext ?? next))
+    throw missing(journal, offsetNext)
   return { state: state as State, events, snapshot }
 }
 
@@ -98,6 +116,12 @@ async function newestWithin(journal: JournalRecords, from: number, end: number):
     }
   }
   return found
+}
+
+async function hasGap(journal: JournalRecords): Promise<boolean> {
+  for await (const batch of journal.read(journal.first))
+    for (const { gapTo } of batch) if (gapTo !== undefined) return true
+  return false
 }
 
 function restored<State>(journal: JournalRecords, record: JournalRecord, rules: RecoveryRules<State, never>): State {

@@ -73,22 +73,28 @@ export interface Failure {
   readonly hasState: boolean
   /** The actor timed out waiting for a cluster. The actor is not at fault, and such timeouts are too slow to cause a restart loop. */
   readonly isOutage?: boolean
+  /** The actor is not at fault either, but may fail again at once. */
+  readonly isDiskFull?: boolean
   /** The actor only rejected a message. Bad input must not delay or stop the actor. */
   readonly isRefusal?: boolean
 }
 
+/** With the default `pauseMs`, an actor on a full disk restarts about once or twice a second. */
+const DISK_FULL_DOUBLINGS = 4
+
 /**
  * Applies `onFailure`, with two exceptions: an actor without state restarts instead of resuming, and one that has had `restartsMax`
- * restarts within `windowMs` stops. A restart is added to the returned history, unless an outage or a rejected message caused it.
+ * restarts within `windowMs` stops. A restart is added to the returned history, unless an outage, a full disk or a rejected message caused it.
  */
-export function judge({ options, history, nowMs, random, hasState, isOutage, isRefusal }: Failure): Verdict {
+export function judge(failure: Failure): Verdict {
+  const { options, history, nowMs, random, hasState, isOutage, isDiskFull, isRefusal } = failure
   if (options.onFailure === 'stop' || options.onFailure === 'escalate') return { action: options.onFailure }
   if (options.onFailure === 'resume' && hasState) return { action: 'resume' }
   if (isRefusal) return { action: 'restart', pauseMs: 0, history }
   const within = history.filter((timeMs) => nowMs - timeMs < options.windowMs)
   if (within.length >= options.restartsMax) return { action: 'stop' }
-  const pauseMs = pauseBefore(within.length, options, random)
-  return { action: 'restart', pauseMs, history: isOutage ? within : [...within, nowMs] }
+  const pauseMs = pauseBefore(isDiskFull ? DISK_FULL_DOUBLINGS : within.length, options, random)
+  return { action: 'restart', pauseMs, history: isOutage || isDiskFull ? within : [...within, nowMs] }
 }
 
 /** Exponential backoff from `pauseMs`, jittered to between 50 % and 100 %. */

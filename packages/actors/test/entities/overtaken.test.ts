@@ -92,7 +92,12 @@ async function cartScene(given: Partial<EntitiesOptions> = {}, reentrant = true)
   await run()
   await run(ask('items'))
   const [{ events, states }] = log.partitions
-  const stored = storedEntitiesOf('lists', log.viewOf(new Link()).partitions, expect.unreachable, () => {})
+  const stored = storedEntitiesOf(
+    'lists',
+    log.viewOf(new Link()).partitions,
+    () => Promise.reject(new Error('only reads')),
+    () => {},
+  )
   return {
     log,
     ask,

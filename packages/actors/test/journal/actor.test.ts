@@ -221,6 +221,20 @@ describe('a failed append', () => {
     expect(journal()).toEqual([{ deposited: 100 }, { deposited: 1 }])
   })
 
+  test('does not use up the restarts if the disk stays full', async () => {
+    const { system, log, account } = await open()
+    log.isAutomatic = false
+    for (let attempt = 0; attempt < 20; attempt++) {
+      const refused = watched(account.ask.deposit(1))
+      await system.advance(1_000)
+      log.appends[0].fail(new WalrusError('DISK_FULL', 'no room'))
+      await system.run()
+      expect(refused).toMatchObject({ error: { cause: { code: 'DISK_FULL' } } })
+    }
+    log.isAutomatic = true
+    expect(await system.until(account.ask.deposit(5))).toBe(5)
+  })
+
   test('restarts the actor even if no ask is waiting', async () => {
     const { system, log, account } = await open()
     log.isAutomatic = false

@@ -114,6 +114,7 @@ export function withOpening(
       id,
       offset: ends[partition],
       ...(known.loss !== undefined && { leaderEpoch }),
+      ...(known.loss === 'damage' && { followsDamage: true }),
     }),
   )
   const { clusterEpochId, loss } = known

@@ -19,6 +19,8 @@ export interface Epoch {
   readonly idLast?: number
   /** Kafka's leader epoch: the lowest lease epoch of this epoch's batches. Set only if records may have been lost just before this epoch. */
   readonly leaderEpoch?: number
+  /** Set if damage caused that loss. Unlike other losses, it may have taken records for which older ones were trimmed or compacted. */
+  readonly followsDamage?: true
 }
 
 export type History = readonly Epoch[]
@@ -81,7 +83,13 @@ export function withEpoch(history: History, epoch: Epoch): History {
   assert(epoch.id >= nextEpochId(history, 0), 'the ids of epochs rise')
   const epochs = history.filter(({ offset }) => offset < epoch.offset)
   const leaderEpoch = epoch.leaderEpoch ?? history.slice(epochs.length).findLast(isDivergence)?.leaderEpoch
-  epochs.push({ id: epoch.id, offset: epoch.offset, ...(leaderEpoch !== undefined && { leaderEpoch }) })
+  const followsDamage = [...history.slice(epochs.length), epoch].some((each) => each.followsDamage)
+  epochs.push({
+    id: epoch.id,
+    offset: epoch.offset,
+    ...(leaderEpoch !== undefined && { leaderEpoch }),
+    ...(followsDamage && { followsDamage }),
+  })
   const ordinary = epochs.slice(1).filter((each) => !isDivergence(each))
   const merged = ordinary.length > ORDINARY_EPOCHS_MAX ? ordinary[0] : epochs.length > EPOCHS_MAX && epochs[1]
   if (merged) {

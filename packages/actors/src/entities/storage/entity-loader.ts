@@ -135,6 +135,7 @@ export class EntityLoader {
     if (this.confirmed.size > 0 && memory.forgetCalls(this.confirmed)) isChanged = true
     memory.idLimits = settings
     entry.memory = memory
+    entry.loadedAt = at
     entry.isChanged = isChanged
     if (!isChanged) markSaved(entry)
     // Claim the version last, so that a rollback stays possible if all migrations fail. Loading itself writes nothing.

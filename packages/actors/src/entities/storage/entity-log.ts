@@ -1,8 +1,9 @@
 // The interface between entities and the log: four topics per entity type, and a group that assigns the partitions. `entity-topics.ts`
 // implements it for a log on one host or in a cluster. The simulation tests implement it in memory.
 
-import type { Assignment } from '@walrus-log/core'
+import { type Assignment, WalrusError } from '@walrus-log/core'
 import type { RelayReply, RelayRequest } from '../../log/common/relay.js'
+import type { AcceptedDamage } from '../../log/read/accepted-damage.js'
 import type { KeyVisitor } from '../../log/read/batch.js'
 import type { RecordLookup } from '../../log/read/record-lookup.js'
 
@@ -66,6 +67,20 @@ export interface InboxCursor {
   readonly offset: number
 }
 
+/** `to` is exclusive. */
+export type LostOffsets = [from: number, to: number]
+
+/** An `onGap` for a reader that leaves the report to the shard's opening. */
+export function skipGap(): void {}
+
+export function lostRecordsError(name: string, [from, to]: LostOffsets): WalrusError {
+  return new WalrusError(
+    'OFFSET_OUT_OF_RANGE',
+    `${name} has lost the records from offset ${from} to ${to - 1}, which its entities need; restore it from a backup`,
+    { offset: from },
+  )
+}
+
 export interface LogPartition {
   /** The name to use in error messages. */
   readonly name: string
@@ -74,8 +89,12 @@ export interface LogPartition {
   /** Becomes the only writer. Once this resolves, earlier writers are fenced. */
   take(): Promise<SoleWriter>
   writer(): AnonymousWriter
-  /** Reads to the end. If `signal` is given, follows the partition until the signal aborts. Throws if records are missing. */
-  read(from: number, signal?: AbortSignal): AsyncIterable<StoredBatch>
+  /**
+   * Reads to the end. If `signal` is given, follows the partition until the signal aborts. Throws if records are missing, unless `onGap` is
+   * given and the operator has accepted their loss, by a repair or with `recovery: 'skip'`.
+   */
+  read(from: number, signal?: AbortSignal, onGap?: (gap: LostOffsets) => void): AsyncIterable<StoredBatch>
+  acceptedDamage?(): Promise<AcceptedDamage>
   lookup(): RecordLookup<StoredRecord>
   trim(before: number): Promise<void>
   /** Calls `onLost` if the partition loses records before the signal aborts. */

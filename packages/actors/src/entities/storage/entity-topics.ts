@@ -1,7 +1,7 @@
 // Implements `EntityLog` on real topics. It creates the four topics of an entity type, and provides their writers, their readers, and the
 // group that assigns partitions to runners.
 
-import { type Assignment, type TopicOwner, WalrusError, whenAborted } from '@walrus-log/core'
+import { type Assignment, type TopicOwner, whenAborted } from '@walrus-log/core'
 import { type AckState, offsetOf } from '../../log/append/ack.js'
 import type { OwnProducer } from '../../log/append/own-producer.js'
 import { RelayPort } from '../../log/client/relay-port.js'
@@ -9,6 +9,7 @@ import { checkReadOptions, type TopicOptions } from '../../log/common/options.js
 import { encodedProducer } from '../../log/groups/dead-letters.js'
 import { memberIdentity, type OpenConsumer } from '../../log/groups/group-client.js'
 import { openOwnedTopic } from '../../log/owned-topic.js'
+import { type AcceptedDamage, acceptedDamageOf } from '../../log/read/accepted-damage.js'
 import { readStored } from '../../log/read/reader.js'
 import { lookUpRecords, type RecordLookup } from '../../log/read/record-lookup.js'
 import type { Topic } from '../../log/topic.js'
@@ -17,15 +18,17 @@ import { HEADER_SHARED_TIMEOUT_MS_AT } from '../../runtime/memory/layout.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { ContextParts } from '../../system/kernel/context-types.js'
 import type { FilledEntitiesOptions } from '../entities-options.js'
-import type {
-  AnonymousWriter,
-  EntityGroupMember,
-  EntityLog,
-  EntityRelay,
-  LogPartition,
-  NewRecords,
-  SoleWriter,
-  StoredBatch,
+import {
+  type AnonymousWriter,
+  type EntityGroupMember,
+  type EntityLog,
+  type EntityRelay,
+  type LogPartition,
+  type LostOffsets,
+  lostRecordsError,
+  type NewRecords,
+  type SoleWriter,
+  type StoredBatch,
 } from './entity-log.js'
 
 /** The default number of partitions. More partitions need more syncs, and fewer leave cores idle. */
@@ -164,14 +167,23 @@ export class EntityTopicPartition implements LogPartition {
     }
   }
 
-  async *read(from: number, signal?: AbortSignal): AsyncGenerator<StoredBatch, void, undefined> {
+  async *read(
+    from: number,
+    signal?: AbortSignal,
+    onGap?: (gap: LostOffsets) => void,
+  ): AsyncGenerator<StoredBatch, void, undefined> {
     const { client, access, place } = this.#topic.parts
     const options = checkReadOptions({ from, partition: this.#partition, follow: signal !== undefined, signal })
     client.requireAccepting()
     for await (const batch of readStored(client, place, access, options)) {
-      if (batch.gap !== undefined) throw lost(this.name, batch.from, batch.to)
-      yield batch
+      if (batch.gap === undefined) yield batch
+      else if (batch.gap === 'data-loss' && onGap !== undefined) onGap([batch.from, batch.to])
+      else throw lostRecordsError(this.name, [batch.from, batch.to])
     }
+  }
+
+  acceptedDamage(): Promise<AcceptedDamage> {
+    return acceptedDamageOf(this.#topic, this.#partition)
   }
 
   lookup(): RecordLookup {
@@ -268,13 +280,5 @@ class ProducerWriter implements SoleWriter {
 
 /** Approximate size of a record's fixed header, headers and padding. */
 const RECORD_OVERHEAD_BYTES = 32
-
-function lost(name: string, from: number, to: number): WalrusError {
-  return new WalrusError(
-    'OFFSET_OUT_OF_RANGE',
-    `${name} has lost the records from offset ${from} to ${to - 1}, which its entities need; restore it from a backup`,
-    { offset: from },
-  )
-}
 
 function ignore(): void {}

@@ -217,7 +217,7 @@ export class EntryTable {
     this.#correctReminders(entry)
     if (entry.memory.isDeleted && keepDeletedMs !== undefined)
       entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
-    const at = this.#progress.eventsEnd()
+    const at = Math.max(this.#progress.eventsEnd(), entry.loadedAt)
     if (this.#plainHeaders?.at !== at) this.#plainHeaders = { at, ...this.#version }
     let stored: ReturnType<typeof stateRecord>
     try {

@@ -16,6 +16,8 @@ export class KeyEntry {
   behindFrom: Position | undefined
   /** If set, the key's records between `behindFrom` and this position have not been read yet. */
   unreadTo: Position | undefined
+  /** The `at` of the state that was loaded. It is ahead of the replay while lost states are rebuilt. */
+  loadedAt = 0
   /** Whether `memory` has changes that no stored or in-flight state includes. */
   isChanged = false
   /** The number of state records in flight. */

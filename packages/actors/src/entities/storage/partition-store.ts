@@ -9,7 +9,7 @@ import { toError } from '../../system/kernel/errors.js'
 import { type EntityType, keyText } from '../entity-type.js'
 import { isForgotten } from './deleted.js'
 import { initialState, noteAnswer } from './entity-loader.js'
-import type { EntityPartition, LogPartition, NewRecords, SoleWriter, StoredRecord } from './entity-log.js'
+import type { EntityPartition, LogPartition, LostOffsets, NewRecords, SoleWriter, StoredRecord } from './entity-log.js'
 import type { AnswerHeaders, EventHeaders } from './entity-state.js'
 import type { KeyEntry } from './entry.js'
 import { EntryTable, type StoreProgress } from './entry-table.js'
@@ -21,6 +21,7 @@ import {
   isRedriven,
   readStates,
   type StatesCheckpoint,
+  warnOfGap,
 } from './states.js'
 import { EntityTrimmer } from './trimming.js'
 import { TurnWriter } from './turn-writer.js'
@@ -130,9 +131,9 @@ export class PartitionStore {
     this.#states = turnWriter(states, taken[2], statesEnds.next)
     this.#writers = [this.#answers, this.#events, this.#states]
     const found = await readStates(
-      states,
+      this.#log,
       this.#states,
-      eventsEnds.next,
+      eventsEnds,
       answersEnds,
       this.#services.random,
       this.#type.options,
@@ -171,7 +172,8 @@ export class PartitionStore {
       if (what === 'events') this.#eventsEnd = offset
       else this.#answersEnd = offset
     }
-    for await (const batch of this.#log[what].read(this.#checkpoint[what])) {
+    const onGap = (gap: LostOffsets): void => warnOfGap(this.#log, what, gap)
+    for await (const batch of this.#log[what].read(this.#checkpoint[what], undefined, onGap)) {
       const backlog = this.entries.backlog(this.#services.random)
       for (const record of batch) {
         const { key, offset } = record

@@ -1,13 +1,23 @@
 import { pushAll } from '@walrus-log/core'
 import { requireKnownVersion, type Versioned } from '../../journal/versions.js'
+import { NO_DAMAGE } from '../../log/read/accepted-damage.js'
 import { type KeyVisitor, REDRIVEN_HEADER } from '../../log/read/batch.js'
 import { thisClock } from '../../runtime/due-alarm.js'
-import { type EntityType, encodeValue, keyText } from '../entity-type.js'
-import type { LogPartition, StoredRecord } from './entity-log.js'
+import { type EntityType, encodeValue, keyText, warn } from '../entity-type.js'
+import {
+  type EntityPartition,
+  type LogPartition,
+  type LostOffsets,
+  lostRecordsError,
+  type StoredRecord,
+  skipGap,
+} from './entity-log.js'
 import type { EntityState, StateHeaders } from './entity-state.js'
 import { SKEW_MS_MAX } from './reminder-set.js'
 import { StateIndex } from './state-index.js'
 import type { TurnWriter } from './turn-writer.js'
+
+type Topics = Omit<EntityPartition, 'inbox'>
 
 /** An offset in each of the two topics from which states are built. */
 export interface Position {
@@ -25,6 +35,8 @@ export interface StatesCheckpoint extends Position {
   hasControl?: true
   /** Set while a shard is watching for a crash. Earlier releases ignore this field, but preserve it. */
   marks?: CrashMarks
+  /** The gaps in the states whose keys have been rebuilt, or will be by the replay from this checkpoint. Earlier releases preserve it. */
+  gaps?: LostOffsets[]
 }
 
 /** See `crash-guard.ts`. The numbers identify messages. */
@@ -52,35 +64,53 @@ export const CHECKPOINT_KEY = Uint8Array.of(0xff)
 
 /** Indexes each key's newest state, and finds the newest checkpoint. The caller must be the partition's exclusive writer. */
 export async function readStates(
-  states: LogPartition,
+  log: Topics,
   writer: TurnWriter,
-  eventsEnd: number,
+  { first: eventsFirst, next: eventsEnd }: { first: number; next: number },
   answers: { first: number; next: number },
   random: () => number,
   options: Versioned,
 ): Promise<{ index: StateIndex; checkpoint: StatesCheckpoint; deleted: Set<string> }> {
+  const { states } = log
   const index = new StateIndex(writer, random)
   let found: StatesCheckpoint = { events: 0, answers: 0, behind: [] }
   let isAhead = false
   let checkpointAt = -1
+  const { first: statesFirst } = await states.ends()
+  const gaps: LostOffsets[] = statesFirst > 0 ? [[0, statesFirst]] : []
   const futureMs = Date.now() + SKEW_MS_MAX
   const visit: KeyVisitor = (bytes, at, length, offset, headersLength, hasValue) => {
     if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
     else index.noteRead(bytes, at, length, offset, headersLength, hasValue)
   }
-  // Read from offset 0, so that the read throws if any states were trimmed.
-  for await (const batch of states.read(0)) {
-    checkpointAt = -1
+  for await (const batch of states.read(statesFirst, undefined, (gap) => gaps.push(gap))) {
+    const earlierAt = checkpointAt
     const last = batch.visitKeys(visit)
     index.endBatch(last !== undefined && last.timestamp > futureMs)
-    if (checkpointAt >= 0) found = checkpointOf([...batch].find(({ offset }) => offset === checkpointAt)!)
+    if (checkpointAt > earlierAt) found = checkpointOf([...batch].find(({ offset }) => offset === checkpointAt)!)
     // `at` increases within a batch, so checking the last record is enough.
     if (last !== undefined && atOf(last) > eventsEnd) isAhead = true
   }
   index.endReading()
   requireKnownVersion(options, found.version ?? 1, states.name)
+  const damage = (await states.acceptedDamage?.()) ?? NO_DAMAGE
+  const newGaps = gaps.filter(([from, to]) => !found.gaps?.some((known) => known[0] <= from && to <= known[1]))
+  if (newGaps[0]?.[0] < statesFirst && !damage.mayLackBeginning) throw lostRecordsError(states.name, newGaps[0])
+  const hasLostStates = newGaps.length > 0 || damage.shortenedAt > checkpointAt
+  if (hasLostStates) {
+    // Any key may have lost its newest state. Each skips the replayed events that its remaining state includes.
+    found = { ...found, events: eventsFirst, answers: answers.first, behind: [], gaps }
+    warn(
+      `${states.name} ${newGaps.length > 0 ? lostText(newGaps) : 'may have lost records to damage'}`,
+      eventsFirst === 0
+        ? 'the states are rebuilt from the events'
+        : `the events below offset ${eventsFirst} are trimmed, so an entity whose state was lost continues without those; restore a backup if you need them`,
+    )
+  }
+  const eventsFrom = await replayStart(log, 'events', found, eventsFirst)
+  await replayStart(log, 'answers', found, answers.first)
   const within = (position: Position): Position => ({
-    events: Math.min(position.events, eventsEnd),
+    events: Math.max(eventsFrom, Math.min(position.events, eventsEnd)),
     answers: Math.max(answers.first, Math.min(position.answers, answers.next)),
   })
   const checkpoint: StatesCheckpoint = {
@@ -89,7 +119,7 @@ export async function readStates(
     behind: found.behind.map(([key, from]) => [key, within(from)]),
   }
   const deleted = isAhead ? await rewriteStatesAhead(states, writer, index, eventsEnd) : new Set<string>()
-  if (isAhead || checkpoint.answers < found.answers)
+  if (isAhead || hasLostStates || checkpoint.answers < found.answers)
     await writer.appendAndWait({
       key: CHECKPOINT_KEY,
       headers: { at: eventsEnd },
@@ -97,6 +127,27 @@ export async function readStates(
     })
   return { index, checkpoint, deleted }
 }
+
+/** Returns the lowest offset from which to replay: `first` if the operator has accepted the loss of records before it, or else 0. */
+async function replayStart(log: Topics, what: keyof Position, found: StatesCheckpoint, first: number): Promise<number> {
+  const needed = found.behind.reduce((lowest, [, from]) => Math.min(lowest, from[what]), found[what])
+  if (needed >= first || !(await log[what].acceptedDamage?.())?.mayLackBeginning) return 0
+  warnOfGap(log, what, [needed, first])
+  return first
+}
+
+const EFFECT_OF_GAP = {
+  events:
+    'entities continue without those events, unless their stored states include them; restore a backup if you need them',
+  answers: 'a message that is sent again with the id of such an answer may run again',
+}
+
+export function warnOfGap(log: Topics, what: keyof Position, gap: LostOffsets): void {
+  warn(`${log[what].name} ${lostText([gap])}`, EFFECT_OF_GAP[what])
+}
+
+const lostText = (gaps: LostOffsets[]): string =>
+  `has lost offsets ${gaps.map(([from, to]) => `${from} to ${to - 1}`).join(', ')}`
 
 /**
  * A state may include events that the log has lost: after a power failure with `'os'` durability, or in a backup (copied topic by topic).
@@ -110,7 +161,7 @@ async function rewriteStatesAhead(
   eventsEnd: number,
 ): Promise<Set<string>> {
   const deleted = new Set<string>()
-  for await (const batch of states.read(0)) {
+  for await (const batch of states.read((await states.ends()).first, undefined, skipGap)) {
     for (const record of batch.copy()) {
       const { key, offset } = record
       if (key === null) continue
@@ -159,7 +210,7 @@ export async function recordsOf(
   const isOwn = (record: StoredRecord): boolean =>
     record.offset < to && record.key !== null && Buffer.compare(record.key, key) === 0 && !isRedriven(record)
   const found: StoredRecord[] = []
-  for await (const batch of partition.read(from)) {
+  for await (const batch of partition.read(from, undefined, skipGap)) {
     const records = [...batch]
     if (records.some(isOwn)) pushAll(found, [...batch.copy()].filter(isOwn))
     if (records.some(({ offset }) => offset >= to)) break

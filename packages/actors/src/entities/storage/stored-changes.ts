@@ -91,15 +91,16 @@ async function appendChange(
   { key, reminder, signal }: EntityChange,
   random: () => number,
 ): Promise<boolean> {
-  const [answers, { next: eventsEnd }, { next: statesEnd }] = await Promise.all([
+  const [answers, eventsEnds, { next: statesEnd }] = await Promise.all([
     log.answers.ends(),
     log.events.ends(),
     log.states.ends(),
   ])
+  const eventsEnd = eventsEnds.next
   const events = new TurnWriter(log.events, eventsWriter, eventsEnd, () => {})
   const states = new TurnWriter(log.states, statesWriter, statesEnd, () => {})
   // Reading the states also repairs any that are ahead of the events, as after a restore. Such states would hide the new record.
-  let { checkpoint, deleted } = await readStates(log.states, states, eventsEnd, answers, random, ANY_VERSION)
+  let { checkpoint, deleted } = await readStates(log, states, eventsEnds, answers, random, ANY_VERSION)
   /** Mirrors `PartitionStore.appendControl`. */
   const appendControl = async (of: string, given: EventHeaders, version: number | undefined): Promise<void> => {
     if (!checkpoint.hasControl) {

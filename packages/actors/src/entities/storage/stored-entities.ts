@@ -13,7 +13,7 @@ import { ASK_OPTIONS, type AskOptions, askTimeoutOf } from '../../system/kernel/
 import { keyText } from '../entity-type.js'
 import { isDeletedState, isDeletion } from './deleted.js'
 import { dueMsIn } from './due-states.js'
-import type { EntityPartition, StoredBatch, StoredRecord } from './entity-log.js'
+import { type EntityPartition, type StoredBatch, type StoredRecord, skipGap } from './entity-log.js'
 import type { StateHeaders } from './entity-state.js'
 import { EntityTopicPartition } from './entity-topics.js'
 import { dueMsOf, isFailing, OVERDUE_MS, pendingOf, type Reminder, ReminderSet } from './reminder-set.js'
@@ -244,9 +244,9 @@ async function readStatesOf(
 ): Promise<number> {
   let eventsFrom = 0
   for (let pass = 0, from = 0; pass < PASSES_MAX; pass++) {
-    const { next } = await states.ends()
+    const { first, next } = await states.ends()
     if (next <= from) break
-    for await (const batch of states.read(from)) {
+    for await (const batch of states.read(Math.max(from, first), undefined, skipGap)) {
       signal?.throwIfAborted()
       const due = detail === 'reminders' ? dueOffsetsOf(batch) : undefined
       for (const record of batch) {
@@ -295,7 +295,7 @@ async function readEventsOf(
   { isWanted, detail, signal }: Query,
 ): Promise<void> {
   if ((await events.ends()).next <= from) return
-  for await (const batch of events.read(from)) {
+  for await (const batch of events.read(from, undefined, skipGap)) {
     signal?.throwIfAborted()
     for (const record of batch) {
       const key = record.key === null ? undefined : keyText(record.key)

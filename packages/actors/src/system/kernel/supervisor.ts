@@ -32,9 +32,10 @@ export class Supervisor {
     const history = child.history ?? []
     const reason = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME' ? error.cause : error
     const isOutage = isWalrusError(reason) && ['NO_QUORUM', 'STORE_UNAVAILABLE'].includes(reason.code)
+    const isDiskFull = isWalrusError(reason) && reason.code === 'DISK_FULL'
     const isRefusal = child.isLocal && child.extras?.isRefusing === true
     const [nowMs, random] = [services.nowMs(), services.random()]
-    const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isRefusal })
+    const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isDiskFull, isRefusal })
     switch (verdict.action) {
       case 'resume':
         this.resume(child)

@@ -13,8 +13,8 @@ import { thisClock } from '#actors/runtime/due-alarm.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import type { TortureCounts, Trace } from '../../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
-import { Link, SimulatedEntityLog } from './simulated-kind-log.js'
-import { settle } from './worlds.js'
+import { Link, SimulatedEntityLog, TOPICS } from './simulated-kind-log.js'
+import { SLOW_COMMIT_MS, settle } from './worlds.js'
 
 /** A reminder, and how its handler behaves. Its tag is unique. */
 interface Plan {
@@ -55,6 +55,8 @@ interface Alarms {
 }
 
 const JOB = 'job'
+/** The manual's bound for a due reminder after a remedy: the longest backoff, and the reopening of its partition. */
+const RESUME_MS = 70_000
 const START_MS = Date.UTC(2030, 0, 1)
 /** Both match each of the story's first seconds, up to `JOB_END_MS`. */
 const CRONS = ['0-15 0 0 * * *', '0-15 0 * * * *']
@@ -200,6 +202,7 @@ export class ReminderStory {
     try {
       for (let count = this.#spansProcesses ? 3 : 1; count > 0; count--) this.#processes.push(this.#start())
       await this.#act()
+      await this.#lastingFault()
       await this.#end()
     } finally {
       Object.assign(thisClock, real)
@@ -222,6 +225,38 @@ export class ReminderStory {
       await settle()
       this.#counts.actions++
     }
+  }
+
+  /** Reminders become due during a fault that lasts. The story has no new messages then, because a full disk would refuse them. */
+  async #lastingFault(): Promise<void> {
+    const [log, random] = [this.#log, this.#random]
+    const index = below(random, this.#processes.length)
+    const stored = log.partitions[below(random, log.partitions.length)][TOPICS[below(random, TOPICS.length)]]
+    const faults: Record<string, () => void> = {
+      'full disk': () => Object.assign(log, { isFull: true }),
+      'slow commits': () => Object.assign(log, { commitMs: SLOW_COMMIT_MS }),
+      'blocked thread': () => Object.assign(this.#processes[index].link, { isPaused: true }),
+      'missing segment': () => {
+        stored.missing = { from: below(random, stored.next), to: stored.next }
+        if (random() < 0.5) this.#kill(index)
+      },
+      'states repaired': () => {
+        for (const each of this.#processes.keys()) this.#kill(each)
+        for (const { states } of log.partitions) {
+          const from = below(random, states.next)
+          const to = from + below(random, states.next - from + 1)
+          const records = states.records.filter(({ offset }) => offset < from || offset >= to)
+          if (from < to) Object.assign(states, { records, gap: [from, to], owner: undefined })
+        }
+      },
+    }
+    const name = Object.keys(faults)[below(random, Object.keys(faults).length)]
+    this.#trace?.(`lasting: ${name}`)
+    this.#counts.faults.set(`lasting: ${name}`, (this.#counts.faults.get(`lasting: ${name}`) ?? 0) + 1)
+    faults[name]()
+    await (log.commitMs > 0 ? this.#runFor(1_000, SLOW_COMMIT_MS) : this.#runFor(15_000, 1_500))
+    Object.assign(log, { isFull: false, commitMs: 0 })
+    stored.missing = undefined
   }
 
   #start(): Process {
@@ -296,7 +331,7 @@ export class ReminderStory {
     const deletions = reminder === undefined ? this.#noteDeletion(key) : this.#noteRun(key, reminder)
     const change = { key, reminder, partition: partitionOfKey(Buffer.from(key), this.#log.partitions.length) }
     const outcome = changeWithoutRunner(this.#log.viewOf(link), change, this.#random).catch((error) =>
-      /^(DISK_FULL|\w+_FENCED)$/.test(error.code) ? undefined : Promise.reject(error),
+      /^(DISK_FULL|SEGMENT_CORRUPT|\w+_FENCED)$/.test(error.code) ? undefined : Promise.reject(error),
     )
     this.#await(process, outcome, (isDone) => isDone && deletions && deletions.acknowledged++)
   }
@@ -316,6 +351,7 @@ export class ReminderStory {
 
   async #passTime(ms: number): Promise<void> {
     this.#nowMs += ms
+    this.#log.passTo(this.#nowMs)
     for (const timer of [...this.#timers]) if (timer.atMs <= this.#nowMs && this.#timers.delete(timer)) timer.action()
     for (const { system, link } of this.#processes) if (!link.isPaused) await system.runAt(this.#nowMs)
   }
@@ -382,7 +418,8 @@ export class ReminderStory {
 
   #await(process: Process, answer: Promise<unknown>, then?: (answer: unknown) => void): void {
     const onRefusal = (error: { code: string }): void => {
-      if (!['ACTOR_FAILED', 'ALREADY_DONE', 'UNKNOWN_OUTCOME'].includes(error.code)) this.#violations.push(error)
+      if (!['ACTOR_FAILED', 'ALREADY_DONE', 'UNKNOWN_OUTCOME', 'DISK_FULL'].includes(error.code))
+        this.#violations.push(error)
     }
     process.open++
     void answer.then(then, onRefusal).finally(() => process.open--)
@@ -409,7 +446,7 @@ export class ReminderStory {
     for (const { link } of this.#processes) link.isPaused = false
     await this.#drain()
     // Send no messages for longer than the maximum backoff, so that only reminders activate their entities.
-    await this.#runFor(Math.max(this.#latestMs - thisClock.dateMs(), 0) + 100_000, 10_000)
+    await this.#runFor(Math.max(this.#latestMs - thisClock.dateMs(), 0) + RESUME_MS, 10_000)
     const endMs = thisClock.dateMs()
     // Each slow occurrence needs a step, and there are at most 16.
     for (let count = 0; count < 16 && this.#isJobRunning(); count++) await this.#runFor(600, 600)

@@ -5,6 +5,7 @@ import type {
   EntityRelay,
   InboxCursor,
   LogPartition,
+  LostOffsets,
   NewRecords,
   RunnerPartition,
   SoleWriter,
@@ -59,6 +60,8 @@ export class StoredPartition {
   hasOvertakenFollower = false
   /** The offsets of a segment that is missing for now. A read that reaches them fails. */
   missing: { from: number; to: number } | undefined
+  /** The offsets that a repair has skipped. */
+  gap: LostOffsets | undefined
   /** Only that of the answers is used. */
   readonly relay = new SimulatedRelay()
 }
@@ -251,7 +254,10 @@ export class SimulatedEntityLog {
           close,
         }
       },
-      read: (from, signal) => this.#read(link, stored, from, signal),
+      read: (from, signal, onGap) => {
+        if (stored.gap !== undefined && from < stored.gap[1]) onGap!(stored.gap)
+        return this.#read(link, stored, from, signal)
+      },
       lookup: () => {
         const find = (offset: number) => {
           if (this.#spansProcesses && this.#random() < this.outageRate)
