@@ -15,6 +15,8 @@ export class Bucket {
   readonly requests: { accessKey: string; method: string; url: string }[] = []
   /** Answers every request with 503. */
   isDown = false
+  /** Answers every request with 501, as a server that is no object store may. */
+  isOtherService = false
   /** The environment variables that point a process at this server. */
   env: NodeJS.ProcessEnv = {}
 
@@ -42,6 +44,7 @@ export class Bucket {
   }
 
   #answer({ method, url, headers }: IncomingMessage, body: Buffer): Answer {
+    if (this.isOtherService) return [501]
     const { pathname, searchParams } = new URL(url!, 'http://127.0.0.1')
     const key = decodeURIComponent(pathname).split('/').slice(2).join('/')
     this.requests.push({ accessKey: /Credential=([^/]+)/.exec(headers.authorization!)![1], method: method!, url: url! })

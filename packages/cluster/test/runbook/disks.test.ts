@@ -41,7 +41,7 @@ onClusters((procedure, variant) => {
     await nodes.expectIntact()
   })
 
-  procedure([row('`DISK_FULL`'), full], "a trim frees a node's full disk", async (nodes) => {
+  procedure([row('`DISK_FULL`'), full, row('Remove records')], "a trim frees a node's full disk", async (nodes) => {
     const { site } = nodes
     site.isSpent = true
     await nodes.work()

@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import { expect } from 'vitest'
+import { advice } from './advice.js'
 import { type Host, LOG, onHosts } from './host.js'
 import { row, section } from './pages.js'
 import { TRIMMED } from './workload.js'
@@ -11,16 +12,17 @@ const full = section('runbook.md', 'A disk is full')
 const trimming = section('retention.md', 'Trim or delete a topic')
 
 const BACK_UP = taking.command('walrus backup ./copy --dir ./data')
+const REPAIRS = [row('`--repair skip`'), row('`--repair truncate`')]
 const VERIFY = damaged.command('walrus verify --dir').replace('DIR', './data')
 
 /** Kills the application while its last trip is synced only in the write-ahead log, and erases that trip from its segment. */
-async function losePower(host: Host): Promise<void> {
+async function losePower(host: Host, { keepsSegment = false } = {}): Promise<void> {
   const { site } = host
   for (let attempt = 0; ; attempt++) {
     const value = `power ${site.tripsEnd}`
     await host.application.call('appendTogether', value)
     await host.application.kill()
-    if (site.loseUnsynced(LOG, `${value} last`)) return
+    if (keepsSegment ? site.isInWal(LOG, `${value} last`) : site.loseUnsynced(LOG, `${value} last`)) return
     expect(attempt, 'attempts to share the write-ahead log').toBeLessThan(20)
     await host.start()
   }
@@ -115,6 +117,25 @@ onHosts((procedure, hasStore) => {
   )
 
   if (!hasStore) {
+    procedure([damaged], 'the advised repair replays the write-ahead log, or accepts its loss', async (host) => {
+      const { site } = host
+      await losePower(host)
+      const { stderr } = await site.run('walrus stats --dir ./data', 1)
+      await site.run(advice('core/log/wal/wal-check.ts', 'verify', stderr))
+      await site.run(VERIFY)
+      await (await host.start()).expectIntact()
+
+      await losePower(host, { keepsSegment: true })
+      site.shell(`rm -r ${LOG}/.wal`)
+      // Each advice names one topic.
+      let stats = await site.run('walrus stats --dir ./data', 1)
+      while (stats.code !== 0) {
+        await site.run(advice('core/log/wal/wal-replay.ts', 'verify', stats.stderr), 1)
+        stats = await site.attempt('walrus stats --dir ./data')
+      }
+      await (await host.start()).expectIntact()
+    })
+
     procedure([restoring], 'one topic is restored, and its groups are rewound', async (host) => {
       const { site } = host
       await host.application.work()
@@ -148,43 +169,47 @@ onHosts((procedure, hasStore) => {
     await (await host.start()).expectIntact()
   })
 
-  procedure([row('Any other `SEGMENT_CORRUPT`'), damaged], 'a damaged log is restored or repaired', async (host) => {
-    const { site } = host
-    site.isSpent = true
-    const backedUp = await host.application.work()
-    await site.run(BACK_UP)
-    const before = await host.application.work()
-    // Corrupt the batch with offsets 21,250 to 21,499.
-    site.damage(host.segmentWith(21_000).file, 'trip 21300')
-    await expect(host.application.call('read', 'trips')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
-    await site.expectUnchanged(['data/default/trips'], async () => {
-      expect((await site.run(`${VERIFY} --repair skip`, hasStore ? 2 : 1)).stderr).toMatch(/LOCKED|object store/)
-    })
-    await host.application.stop()
-    expect((await site.run(VERIFY, 1)).stdout).toContain(host.segmentWith(21_000).file)
-    site.shell('mv data damaged')
+  procedure(
+    [row('Any other `SEGMENT_CORRUPT`'), damaged, ...REPAIRS],
+    'a damaged log is restored or repaired',
+    async (host) => {
+      const { site } = host
+      site.isSpent = true
+      const backedUp = await host.application.work()
+      await site.run(BACK_UP)
+      const before = await host.application.work()
+      // Corrupt the batch with offsets 21,250 to 21,499.
+      site.damage(host.segmentWith(21_000).file, 'trip 21300')
+      await expect(host.application.call('read', 'trips')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+      await site.expectUnchanged(['data/default/trips'], async () => {
+        expect((await site.run(`${VERIFY} --repair skip`, hasStore ? 2 : 1)).stderr).toMatch(/LOCKED|object store/)
+      })
+      await host.application.stop()
+      expect((await site.run(VERIFY, 1)).stdout).toContain(host.segmentWith(21_000).file)
+      site.shell('mv data damaged')
 
-    if (hasStore) await (await host.start()).expectIntact()
-    for (const repair of hasStore ? [] : ['skip', 'truncate']) {
-      site.shell('rm -rf data; cp -a damaged data')
-      const line = `${VERIFY} ${damaged.command(`--repair ${repair}`)}`
-      await site.run(line, 1)
-      await site.run(VERIFY)
-      await site.expectUnchanged(['data'], () => site.run(line))
-      expect(site.files('data', /\.damaged-/)).not.toEqual([])
-      site.ledger = structuredClone(before)
-      site.forgetTrips(21_250, repair === 'skip' ? 21_500 : undefined)
-      if (repair === 'truncate') site.revertTo({ ...site.ledger, position: null })
-      await (await host.start()).expectIntact()
-      if (repair === 'skip') await host.application.stop()
-    }
-    await host.application.stop()
-    site.ledger = backedUp
-    await restore(host)
-    await host.application.expectIntact()
-  })
+      if (hasStore) await (await host.start()).expectIntact()
+      for (const repair of hasStore ? [] : ['skip', 'truncate']) {
+        site.shell('rm -rf data; cp -a damaged data')
+        const line = `${VERIFY} ${damaged.command(`--repair ${repair}`)}`
+        await site.run(line, 1)
+        await site.run(VERIFY)
+        await site.expectUnchanged(['data'], () => site.run(line))
+        expect(site.files('data', /\.damaged-/)).not.toEqual([])
+        site.ledger = structuredClone(before)
+        site.forgetTrips(21_250, repair === 'skip' ? 21_500 : undefined)
+        if (repair === 'truncate') site.revertTo({ ...site.ledger, position: null })
+        await (await host.start()).expectIntact()
+        if (repair === 'skip') await host.application.stop()
+      }
+      await host.application.stop()
+      site.ledger = backedUp
+      await restore(host)
+      await host.application.expectIntact()
+    },
+  )
 
-  procedure([damaged], 'deleting a damaged partition.state repairs the log', async (host) => {
+  procedure([damaged], 'a damaged partition.state is deleted, or ignored by recovery', async (host) => {
     const { site } = host
     await host.application.work()
     await host.application.stop()
@@ -193,5 +218,8 @@ onHosts((procedure, hasStore) => {
     expect((await site.run(VERIFY, 1)).stdout).toContain(file)
     site.shell(`rm ${file}`)
     await (await host.start()).expectIntact()
+    await host.application.stop()
+    fs.writeFileSync(site.path(file), fs.readFileSync(site.path(file)).fill(1))
+    await (await host.start({ recovery: 'truncate' })).expectIntact()
   })
 })

@@ -2,11 +2,12 @@ import { expect, test } from 'vitest'
 import { listenConsole } from '../../../../dist/index.js'
 import { walrus } from '../../../command/test/support/walrus-command.js'
 import { openLog, startIncident, startQueue, UNLUCKY } from '../../../console/test/support/logs.js'
-import { section } from './pages.js'
+import { row, section } from './pages.js'
 
 const reminders = section('runbook.md', 'Reminders fail or are overdue')
 const letters = section('runbook.md', 'Records went to the dead letters')
 const jobs = section('runbook.md', 'Jobs wait or fail')
+const failed = row('Failed jobs')
 
 const runnerIn =
   (dir: string) =>
@@ -20,24 +21,18 @@ test('the commands show why jobs wait or have failed, and get them going again',
   const { walrus: log, dir } = await openLog()
   const queue = await startQueue(log)
   await using _console = await listenConsole(log)
-  const run = (command: string, id = '') =>
-    runnerIn(dir)(
-      jobs
-        .command(`walrus queue ${command}`)
-        .replace('QUEUE', 'reports')
-        .replace(/ID|STATE/, id),
-    )
+  const run = (command: string, id = '') => runnerIn(dir)(command.replace('QUEUE', 'reports').replace(/ID|STATE/, id))
 
   await queue.pause()
-  expect(await run('describe')).toContain('paused')
-  expect(await run('jobs')).toContain('no <b>paper</b>')
-  expect(await run('get', 'failed')).toMatch(/\bat .*logs\.ts/)
+  expect(await run(jobs.command('walrus queue describe'))).toContain('paused')
+  expect(await run(failed.command('walrus queue jobs'))).toContain('no <b>paper</b>')
+  expect(await run(failed.command('walrus queue get'), 'failed')).toMatch(/\bat .*logs\.ts/)
 
-  await run('clear', 'delayed')
+  await run(row('The index is').command('walrus queue clear'), 'delayed')
   expect(await queue.get('delayed')).toBeUndefined()
-  await run('retry', 'failed')
-  await run('cancel', 'running')
-  await run('resume')
+  await run(failed.command('walrus queue retry'), 'failed')
+  await run(jobs.command('walrus queue cancel'), 'running')
+  await run(row('The queue is paused').command('walrus queue resume'))
   expect(await queue.result('failed')).toBe('printed')
   expect(await queue.result('waiting')).toBe('printed')
   expect((await queue.get('running'))?.state).toBe('cancelled')

@@ -1,5 +1,9 @@
+// Fails when the manual gets a remedy, or a message advises a command, and no test names it.
+
 import fs from 'node:fs'
 import { expect, test } from 'vitest'
+import { advisedCommands } from './advice.js'
+import { NOT_ADVICE, UNTESTED } from './advice-exceptions.js'
 import { rows, sectionsOf } from './pages.js'
 
 const PAGES = ['runbook.md', 'backup.md']
@@ -15,10 +19,10 @@ const source = fs
 const literalsAfter = (call: string): string[] =>
   [...source.matchAll(new RegExp(`${call}\\s*(['"])(.+?)\\1`, 'g'))].map((match) => match[2])
 
-test("each row of the runbook's table has a test", () => {
+test("each row of the runbook's tables, and each of its alternatives, has a test", () => {
   const starts = literalsAfter('\\brow\\(')
   const symptoms = rows().map(({ title }) => title)
-  expect(symptoms.length).toBeGreaterThan(10)
+  expect(symptoms.length).toBeGreaterThan(35)
   expect(symptoms.filter((symptom) => !starts.some((start) => symptom.startsWith(start)))).toEqual([])
 })
 
@@ -34,4 +38,30 @@ test.each(PAGES)('each command in the code blocks of %s is run by a test', (page
   const commands = sectionsOf(page).flatMap(({ blockCommands }) => blockCommands)
   expect(commands.length).toBeGreaterThan(2)
   expect(commands.filter((command) => !starts.some((start) => command.startsWith(start)))).toEqual([])
+})
+
+test("each command in the runbook's text is run by a test", () => {
+  const starts = literalsAfter('\\.command\\(')
+  const commands = [...rows(), ...sectionsOf('runbook.md')]
+    .flatMap(({ inlineCode }) => inlineCode)
+    .filter((code) => code.startsWith('walrus '))
+  expect(commands.length).toBeGreaterThan(20)
+  expect(commands.filter((command) => !starts.some((start) => command.startsWith(start)))).toEqual([])
+})
+
+const testedAdvice = [...source.matchAll(/\badvice\(\s*'(.+?)',\s*'(.+?)'/g)].map((match) => `${match[1]}: ${match[2]}`)
+
+test('each command that a message advises is run by a test, which takes it from that message', () => {
+  const advised = advisedCommands()
+  const excepted = [...NOT_ADVICE, ...UNTESTED]
+  expect(advised.length).toBeGreaterThan(70)
+  expect(advised.filter((entry) => !testedAdvice.includes(entry) && !excepted.includes(entry))).toEqual([])
+  expect(excepted.filter((entry) => testedAdvice.includes(entry) || !advised.includes(entry))).toEqual([])
+})
+
+test('an advised command without a test of its own is run for another message, or for the manual', () => {
+  const subcommandOf = (entry: string): string => entry.split(': ')[1]
+  const fromManual = literalsAfter('\\.command\\(').map((command) => command.replace('walrus ', ''))
+  const run = [...testedAdvice.map(subcommandOf), ...fromManual]
+  expect(UNTESTED.filter((entry) => !run.includes(subcommandOf(entry)))).toEqual([])
 })

@@ -4,7 +4,7 @@ import fs from 'node:fs'
 
 const CODE_BLOCK = /^ *```sh\n(.*?)^ *```/gms
 
-/** A section of a page, or a row of the runbook's table. */
+/** A section of a page, or a row or a list item of the runbook. */
 export class Passage {
   constructor(
     readonly title: string,
@@ -17,10 +17,13 @@ export class Passage {
     return lines.map((line) => line.replace(/ #.*/, '').trim()).filter((line) => line !== '')
   }
 
+  get inlineCode(): string[] {
+    return [...this.text.replace(CODE_BLOCK, '').matchAll(/`([^`]+)`/g)].map(([, code]) => code)
+  }
+
   /** Returns the command, inline or in a code block, that equals `start`, or else the only one that begins with `start`. */
   command(start: string): string {
-    const inline = [...this.text.replace(CODE_BLOCK, '').matchAll(/`([^`]+)`/g)].map(([, code]) => code)
-    const found = new Set([...this.blockCommands, ...inline].filter((line) => line.startsWith(start)))
+    const found = new Set([...this.blockCommands, ...this.inlineCode].filter((line) => line.startsWith(start)))
     if (found.has(start)) return start
     if (found.size !== 1) throw new Error(`"${this.title}" has ${found.size} commands that begin with "${start}"`)
     return [...found][0]
@@ -36,12 +39,14 @@ export function sectionsOf(page: string): Passage[] {
   return parts.map((part) => new Passage(part.slice(0, part.indexOf('\n')), part))
 }
 
-/** The rows of the table at the top of the runbook, with their symptoms as titles. */
+/** The rows of the runbook's tables of actions, with their symptoms as titles, and the items of its lists of alternatives. */
 export function rows(): Passage[] {
-  const [top] = textOf('runbook.md').split(/^## /m)
-  return [...top.matchAll(/^\| (.+?) \| (.+) \|$/gm)]
-    .slice(2)
-    .map(([, symptom, action]) => new Passage(symptom, action))
+  const text = textOf('runbook.md')
+  const tables = [...text.matchAll(/ \| Action \|\n.*\n((?:\|.*\n)+)/g)].map(([, body]) => body).join('')
+  return [
+    ...[...tables.matchAll(/^\| (.+?) \| (.+) \|$/gm)].map(([, symptom, action]) => new Passage(symptom, action)),
+    ...[...text.matchAll(/^ *- (.+)$/gm)].map(([, item]) => new Passage(item, item)),
+  ]
 }
 
 export function section(page: string, heading: string): Passage {

@@ -1,5 +1,6 @@
 import { expect } from 'vitest'
 import { until } from '../nodes/node-processes.js'
+import { advice } from './advice.js'
 import { Nodes, onClusters, serveLine } from './cluster.js'
 import { row, section } from './pages.js'
 import { adopt, backUp } from './restoring.js'
@@ -10,13 +11,12 @@ const replace = section('nodes.md', 'Replace a node')
 
 const PREVIEW = rescue.command('walrus cluster rescue')
 
-/** Runs steps 2 and 4. Returns the preview's output, and the command that it printed. */
-async function rescuePartition(nodes: Nodes, topic: string, partition: number): Promise<[string, string]> {
+/** Runs steps 2 and 4. Returns the preview's output, the command that it printed, and that command's output. */
+async function rescuePartition(nodes: Nodes, topic: string, partition: number): Promise<string[]> {
   const preview = PREVIEW.replace('trips', topic).replace(/--partition \d+/, `--partition ${partition}`)
   const { stdout } = await nodes.run(preview, 2)
-  const [printed] = /walrus cluster rescue .*/.exec(stdout)!
-  await nodes.run(printed)
-  return [stdout, printed]
+  const printed = advice('command/cluster/cluster-rescue.ts', 'cluster rescue', stdout)
+  return [stdout, printed, (await nodes.run(printed)).stdout]
 }
 
 onClusters((procedure) => {
@@ -57,7 +57,7 @@ onClusters((procedure) => {
       await rescuePartition(nodes, '__cursors', 0)
       const tooHigh = await nodes.run(`${PREVIEW} --lose-from ${end + 30}`, 2)
       expect(tooHigh.stderr).toContain(`now ends at ${end}`)
-      const [preview, printed] = await rescuePartition(nodes, 'trips', 0)
+      const [preview, printed, outcome] = await rescuePartition(nodes, 'trips', 0)
       expect(preview).toContain(`ends at offset ${end}`)
       expect((await nodes.run(printed, 2)).stderr).toContain('needs no rescue')
       for (const { name, partitions } of stuck.filter(({ name }) => !['__cursors', 'trips'].includes(name)))
@@ -67,17 +67,24 @@ onClusters((procedure) => {
       // The operator delays step 6.
       await application.expectIntact()
       await nodes.stopApplication()
+      expect((await nodes.run(rescue.command('walrus group list'))).stdout).toContain('reports')
+      expect((await nodes.run(rescue.command('walrus scheduled list').replace('TOPIC', 'mails'))).stdout).toContain(
+        'later',
+      )
+      site.ledger.cursors.reports = [end - 10]
+      await nodes.run(`${rescue.command('walrus group reset')} trips reports --to ${end - 10}`)
 
       // One lost node returns with the discarded records. The other one is replaced.
       await nodes.start(2)
       await nodes.serve(6, serveLine(6))
       await nodes.run(replace.command('walrus cluster remove 3'))
+      await nodes.run(advice('command/cluster/cluster-rescue.ts', 'cluster wait', outcome))
       await nodes.expectIntact()
     },
   )
 
   procedure(
-    [row('Two of three nodes are lost'), twoLost],
+    [row('Two of three nodes are lost'), twoLost, row('**Your latest backup**'), row("**The survivor's files**")],
     "after two of three nodes are lost, the survivor's files or the latest backup start a new cluster",
     async (nodes) => {
       const { site, variant } = nodes

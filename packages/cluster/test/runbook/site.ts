@@ -26,7 +26,7 @@ const DUE_MS = 1000
  * These commands only call the nodes, so they need no process of their own. A command on a directory does: it may block its thread while
  * it reads from the bucket, which this process serves.
  */
-const CALLS_NODES = /^walrus (cluster|token|read|topic|trim) .*--cluster /
+const CALLS_NODES = /^walrus (cluster|token|read|topic|trim|put|queue|group|scheduled) .*--cluster /
 
 type Methods = Omit<Workload, 'ledger'> & { open(target: Target): Promise<void> }
 
@@ -216,10 +216,16 @@ export class Site {
     fs.writeFileSync(this.path(file), bytes.fill('#', position, position + value.length))
   }
 
+  isInWal(folder: string, value: string): boolean {
+    return this.files(folder).some(
+      (file) => file.includes('/.wal/') && fs.readFileSync(this.path(file)).includes(value),
+    )
+  }
+
   /** Simulates a power failure by erasing a trip from its segment. Returns false, and does nothing, if the trip is not in the write-ahead log. */
   loseUnsynced(folder: string, value: string): boolean {
     const files = this.files(folder).filter((file) => fs.readFileSync(this.path(file)).includes(value))
-    if (!files.some((file) => file.includes('/.wal/'))) return false
+    if (!this.isInWal(folder, value)) return false
     this.damage(files.find((file) => file.includes('/trips/'))!, value)
     return true
   }

@@ -1,5 +1,7 @@
+import path from 'node:path'
 import { expect } from 'vitest'
 import { until } from '../nodes/node-processes.js'
+import { advice } from './advice.js'
 import { onClusters, TIERED } from './cluster.js'
 import { onHosts } from './host.js'
 import { row } from './pages.js'
@@ -46,6 +48,45 @@ onHosts(
       expect(check.stdout + check.stderr).toContain('503')
       site.bucket.isDown = false
       await (await host.start()).expectIntact()
+    })
+
+    procedure([], 'the advised commands check an endpoint, and make a copy that can be adopted', async (host) => {
+      const { site } = host
+      await host.application.stop()
+      site.bucket.isOtherService = true
+      const { stderr } = await site.run(`walrus topics --dir ${host.url}`, 1)
+      const check = advice('store/s3/diagnosis.ts', 'store check', stderr, { URL: host.url })
+      await site.run(check, 1)
+      site.bucket.isOtherService = false
+      await site.run(check)
+
+      const refused = await site.run('walrus cluster adopt', 2)
+      await site.run(advice('command/log/mirrored-log.ts', 'backup', refused.stderr, { TARGET: 'local' }))
+      await site.run('walrus cluster adopt --dir local')
+      await (await host.start()).expectLedger()
+    })
+
+    procedure([], 'uploads go on once the topic is trimmed past a damaged segment', async (host) => {
+      const { site } = host
+      site.isSpent = true
+      await host.application.expectLedger()
+      site.bucket.isDown = true
+      await host.application.call('appendTrips', 3000)
+      await host.application.kill()
+      const [damaged, next] = site.files('data/default/trips/0', /\.log$/).slice(-3)
+      site.damage(damaged, 'trip ')
+      site.bucket.isDown = false
+      const application = await host.start()
+      await until('the upload fails', async () => application.output.includes('walrus verify'))
+      await application.kill()
+      const verify = advice('store/mirror/local-segment.ts', 'verify', application.output)
+      expect((await site.run(verify, 1)).stdout).toContain(damaged)
+      expect((await site.run(`${verify} --repair skip`, 2)).stderr).toContain('trim the topic past the damage')
+      const offset = Number(path.basename(next, '.log'))
+      await site.run(`walrus trim trips --before ${offset}`)
+      site.forgetTrips(0, offset)
+      await (await host.start()).call('stored')
+      await host.application.expectRecords('trips')
     })
 
     procedure([row('A host with an')], 'an empty directory restores the log of a lost host', async (host) => {

@@ -1,4 +1,5 @@
 // A worker process of the shared log in the directory that its argument names. A job whose input is 'crash' kills it, unless it is `fixed`.
+// One whose input is 'hang' never ends.
 
 import { Walrus } from '@walrus-log/actors'
 
@@ -6,5 +7,8 @@ const [directory, version] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))
 const walrus = await Walrus.open(directory, { shared: true })
 const mails = await walrus.queue('mails')
-mails.work((input) => (input === 'crash' && version !== 'fixed' ? process.kill(process.pid, 'SIGKILL') : 'sent'))
+mails.work((input) => {
+  if (input === 'hang') return new Promise(() => {})
+  return input === 'crash' && version !== 'fixed' ? process.kill(process.pid, 'SIGKILL') : 'sent'
+})
 process.send?.('open')

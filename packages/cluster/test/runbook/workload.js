@@ -135,6 +135,11 @@ export class Workload {
     this.ledger.position = { text, next: offsetOf(lines[lines.length - 1]) + 1 }
   }
 
+  /** @param {string} queue */
+  async addJob(queue) {
+    await (await this.#walrus.queue(queue)).add('hello')
+  }
+
   /** @param {number} count */
   async appendTrips(count) {
     const producer = (await this.#topic('trips')).producer()

@@ -10,6 +10,7 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { type CredentialFlags, flagOf } from '../options/credential-options.js'
+import { withCluster } from '../options/hints.js'
 import { parseLifetime, repeatable } from '../options/option-values.js'
 import { jsonWithTimes } from '../output/json-times.js'
 import { ALIVE_S, type ClusterOptions, chooseNode, clusterOption, nodeAt, timeoutOption } from '../text-protocol/ask.js'
@@ -130,14 +131,15 @@ async function create(name: string, options: CreateOptions, context: CommandCont
     const remedy = `if 'walrus token list' shows ${name}, ${replace}; otherwise repeat it unchanged`
     throwUnknown(error, `the token may have been stored, but it was not printed, so it cannot be used; ${remedy}`)
   })
+  const advise = (text: string): void => stderr.line(withCluster(text, options.cluster, context.givenCredentials))
   stdout.line(token)
   await stdout.end()
   if (stdout.isClosed) {
-    stderr.line(`the token was stored, but could not be printed; ${replace}`)
+    advise(`the token was stored, but could not be printed; ${replace}`)
     return EXIT_FAILED
   }
   if (!options.again && rightsText(rights) === '')
-    stderr.line(
+    advise(
       `warning: ${name} has no rights yet; add some with 'walrus token grant ${name} --consume PATTERN' or the like`,
     )
   if (options.again && options.expires === undefined) {
