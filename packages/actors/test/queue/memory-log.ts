@@ -102,12 +102,8 @@ export class MemoryLog implements ReadableLog {
     if (offset < this.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `offset ${offset} was trimmed`)
     const { batches } = this
     const chosen: Uint8Array[] = []
-    let [at, end, length, next] = [0, batches.length, 0, offset]
-    while (at < end) {
-      const middle = (at + end) >> 1
-      if (batches[middle].next <= offset) at = middle + 1
-      else end = middle
-    }
+    const start = this.#indexOf(offset)
+    let [at, length, next] = [start, 0, offset]
     for (; at < batches.length && length < bytesMax; next = batches[at++].next) {
       if (batches[at].isDamaged) continue
       chosen.push(batches[at].bytes)
@@ -119,9 +115,40 @@ export class MemoryLog implements ReadableLog {
       region.put(to, bytes)
       to += bytes.length
     }
-    const result = use({ region, from: 0, to, next })
+    // Each read counts as a segment of its own.
+    const place: QueueBatches['place'] = [batches[start]?.offset, 0]
+    const isWhole = chosen.length === at - start
+    const result = use({ region, from: 0, to, next, place: isWhole ? place : undefined })
     region.bytes.fill(0xee, 0, to)
     return result
+  }
+
+  /** A batch that is damaged or trimmed reads as other bytes. */
+  async readRanges(ranges: readonly number[], bytes: number, use: (region: Region) => void): Promise<void> {
+    const region = scratchOf(bytes)
+    region.bytes.fill(0xee, 0, bytes)
+    for (let index = 0, to = 0; index < ranges.length; to += ranges[index + 2], index += 3) {
+      const [segment, from, length] = ranges.slice(index, index + 3)
+      for (let at = this.#indexOf(segment), position = 0; at < this.batches.length && position < from + length; at++) {
+        const batch = this.batches[at]
+        const part = batch.bytes.subarray(Math.max(from - position, 0), from + length - position)
+        if (!batch.isDamaged && batch.next > this.first) region.put(to + Math.max(position - from, 0), part)
+        position += batch.bytes.length
+      }
+    }
+    use(region)
+    region.bytes.fill(0xee, 0, bytes)
+  }
+
+  /** Of the batch that contains the offset. */
+  #indexOf(offset: number): number {
+    let [at, end] = [0, this.batches.length]
+    while (at < end) {
+      const middle = (at + end) >> 1
+      if (this.batches[middle].next <= offset) at = middle + 1
+      else end = middle
+    }
+    return at
   }
 
   /** A log with the present batches. */

@@ -251,7 +251,9 @@ export class JobLookup {
         bytes += record.bytes
         this.#visit(table, parts, record, byJob, keeps(record) ? one.job : Number.POSITIVE_INFINITY)
       }
-      await this.#scanner.scan(one.offset, end, isInOrder ? SCAN_BYTES : SEARCH_BYTES, { visit, onDamage() {} })
+      // An entry may be larger than any window, which would then be read in vain.
+      const bytesMax = isInOrder && one.offset === one.job ? SCAN_BYTES : SEARCH_BYTES
+      await this.#scanner.scan(one.offset, end, bytesMax, { visit, onDamage() {} })
       one.found ??= null
       const isWasteful = !isInOrder && !wasLocated && isLocated(one) && bytes < SCAN_BYTES / 2 && one.bytes < bytes / 4
       if (isWasteful)

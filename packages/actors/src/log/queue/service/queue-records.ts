@@ -22,9 +22,7 @@ import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-form
 export const SCAN_BYTES = 1024 * 1024
 export const LOOKUP_BYTES = 32 * 1024
 
-export type ReadableLog = Pick<QueueLog, 'first' | 'end' | 'read'> & {
-  readRanges?(ranges: readonly number[], bytes: number, use: (region: Region) => void): Promise<void>
-}
+export type ReadableLog = Pick<QueueLog, 'first' | 'end' | 'read' | 'readRanges'>
 
 /** The record that a scan is at. It is valid only during the visit. */
 export class Scanned {
@@ -34,7 +32,7 @@ export class Scanned {
   bytes = 0
   /** Set by the scan. */
   region!: Region
-  place: [segment: number, position: number] | undefined
+  place: QueueBatches['place']
   /** Where it begins in the region. */
   at = 0
   timestampFirst = 0
@@ -85,12 +83,7 @@ export class QueueRecords {
   }
 }
 
-function visitBatches(
-  batches: QueueBatches & Partial<Pick<Scanned, 'place'>>,
-  from: number,
-  end: number,
-  visitor: Visitor,
-): number {
+function visitBatches(batches: QueueBatches, from: number, end: number, visitor: Visitor): number {
   const { region } = batches
   const record = new Scanned()
   const { parts } = record
