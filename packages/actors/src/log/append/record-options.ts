@@ -1,9 +1,9 @@
 import { types } from 'node:util'
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
-import { headersForQueue } from '../common/job-headers.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../common/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
+import { headersForQueue } from './queue-headers.js'
 
 /**
  * The strongest durability that a single record may request. It is `'store'` only if the whole topic has that durability, and `'none'` in a

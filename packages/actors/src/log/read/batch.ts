@@ -24,6 +24,7 @@ import {
   toJson,
   WalrusError,
 } from '@walrus-log/core'
+import { REDRIVEN_HEADER } from '../common/redrive.js'
 import { KEPT_CONTENT, type WindowContent } from '../pool/window-content.js'
 import { decodeHeaders, type ValueCodec } from '../values/codec.js'
 import { shortText } from '../values/short-text.js'
@@ -58,8 +59,8 @@ export interface RecordJson {
   value: unknown
 }
 
-/** The name of the header that holds a redriven record's `DeadLetter`. Only the group named there receives the record. */
-export const REDRIVEN_HEADER = 'walrus-redriven'
+export { REDRIVEN_HEADER }
+
 const REDRIVEN_BYTES = Buffer.from(REDRIVEN_HEADER)
 
 /** The parts of a batch that its records need. */

@@ -13,10 +13,10 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { queueMicrotask } from '../../runtime/timers.js'
+import { headersForQueue } from '../append/queue-headers.js'
 import type { LogClient, OpenProducer } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { signalOf } from '../common/giving-up.js'
-import { headersForQueue } from '../common/job-headers.js'
 import { withKeyTextAndValue } from '../common/listed-records.js'
 import type { CallOptions } from '../common/options.js'
 import {

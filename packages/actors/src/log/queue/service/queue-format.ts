@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { encodeBatch, QUEUE_PRODUCER_ID, stampBatch, WalrusError } from '@walrus-log/core'
 import { Packr } from '../../../runtime/messages/packr.js'
-import { dueMsOf, headersOf, isPriority } from '../../common/job-headers.js'
+import { dueMsOf, isPriority } from '../../common/job-headers.js'
 import { type JobHeader, type JobNote, type JobRecord, QUEUE_HEADER, type QueueSettings } from '../../common/queue.js'
 import { DUE_HEADER, isScheduleId, JOB_HEADER, MANUAL_HEADER } from '../../common/schedule.js'
 import { REDRIVEN_HEADER } from '../../read/batch.js'
@@ -136,7 +136,15 @@ export const noteBytes = (note: StoredNote): number =>
 
 const NO_HEADERS: Record<string, unknown> = {}
 
-export { headersOf }
+/** Anyone may have written a job, so headers that cannot be decoded count as absent. */
+export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
+  try {
+    const headers = packed === null ? null : unpack(packed)
+    return typeof headers === 'object' && headers !== null ? (headers as Record<string, unknown>) : NO_HEADERS
+  } catch {
+    return NO_HEADERS
+  }
+}
 
 /** Returns only the valid fields. */
 export function jobHeaderOf(headers: Record<string, unknown>): JobHeader {
