@@ -308,3 +308,21 @@ describe('after a repair', () => {
     expect(world.textsOf('a')).toEqual([...Array(5).fill('now'), 'old'])
   })
 })
+
+test('a recurring record without a name recurs once if a repair loses its pause, but not its resumption', async () => {
+  const { world, send } = new Story(1)
+  const { firstId, epoch } = await send({
+    items: [itemOf('tick', world.dateMs() + 5000, { repeat: every(TICK_MS, 'each') })],
+  })
+  const id = scheduleId(firstId, epoch)
+  await send({ pause: { id, isPaused: true } })
+  const pausedAt = world.batches.at(-1)!.first
+  await send({ pause: { id, isPaused: false } })
+  world.damaged.add(pausedAt)
+  world.repair()
+  await world.pass(10_000)
+  expect(await world.settled(world.scheduler.count(TARGET))).toBe(1)
+  expect(await send({ cancelNames: [id] })).toMatchObject({ cancelled: [true] })
+  expect(world.textsOf('a').length).toBeGreaterThan(3)
+  expect(await world.settled(world.scheduler.count(TARGET))).toBe(0)
+})

@@ -1,6 +1,7 @@
 import {
   type History,
   inOrder,
+  isSameRecord,
   RECORD_HEADER_BYTES,
   SCHEDULE_TOPIC,
   systemErrorCode,
@@ -8,7 +9,7 @@ import {
 } from '@walrus-log/core'
 import { KEPT_BYTES_MIN, noRoomError, reserveBytes } from '../common/disk-room.js'
 import { closedError } from '../common/errors.js'
-import type { ScheduleLog, SchedulerPort } from '../common/schedule.js'
+import { parseScheduleId, type ScheduleLog, type SchedulerPort } from '../common/schedule.js'
 import { type LostRange, lostRangeError, lostRangeOf, spanOf, visitValues } from '../common/visit-values.js'
 import {
   decodeEntry,
@@ -203,11 +204,18 @@ export class ScheduleStore {
       if (id !== offset) pending.offsets.set(id, offset)
       if (!intact.has(id)) pending.bytes += itemBytes(item)
       intact.add(id)
+      this.#dropReplaced(pending, id, item)
     })
     for (const [topic, count] of state.dropLost(first, intact)) {
       this.#hasLost = true
       this.#reportDropped(topic, count, first)
     }
+  }
+
+  /** An item whose name is the generated id of an earlier one has replaced that, as by a pause. The entry that removed it may be lost. */
+  #dropReplaced(pending: TopicSchedule, id: number, { name }: StoredItem): void {
+    const [earlier, epoch] = parseScheduleId(name ?? '')
+    if (epoch !== null && earlier < id && isSameRecord(this.history, earlier, epoch)) pending.remove(earlier)
   }
 
   #reportDropped(topic: string, count: number, offset: number): void {
