@@ -34,7 +34,6 @@ export const UNTESTED = [
   'actors/log/common/visit-values.ts: verify',
   'actors/log/host/services/host-services.ts: verify',
   'actors/log/queue/service/queue-records.ts: verify',
-  'actors/log/queue/service/queue-store.ts: verify',
   'actors/log/schedule/delivery.ts: verify',
   'actors/log/schedule/request-plan.ts: verify',
   'actors/log/transaction/staging.ts: verify',

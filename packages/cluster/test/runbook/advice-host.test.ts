@@ -172,6 +172,30 @@ test("the advised command lists the recurring jobs that a queue's export has lef
   )
 })
 
+test('a queue that lacks a segment runs its other jobs after the advised repair', async () => {
+  const shop = createShop()
+  const first = await shop.open()
+  await first.queue('mails')
+  await (await first.topic('mails')).alter({ segmentEntries: 1 })
+  await first.close()
+  const log = await shop.open()
+  const mails = await log.queue('mails')
+  for (const id of ['early', 'lost', 'late', 'last']) await mails.add(`the ${id} letter`, { id })
+  await log.close()
+  const folder = path.join(shop.cwd, 'logs/shop/mails/0')
+  const segments = fs.readdirSync(folder).filter((name) => name.endsWith('.log'))
+  const lost = segments.find((name) => fs.readFileSync(path.join(folder, name)).includes('the lost letter'))!
+  expect(fs.readFileSync(path.join(folder, lost), 'latin1').match(/the \w+ letter/g)).toEqual(['the lost letter'])
+  fs.rmSync(path.join(folder, lost))
+  await shop.repair(`walrus verify ${PLACE}`)
+
+  const repaired = await (await shop.open()).queue('mails')
+  repaired.work(() => 'sent')
+  for (const id of ['early', 'late', 'last']) expect(await repaired.result(id)).toBe('sent')
+  const verify = advice('actors/log/queue/service/queue-store.ts', 'verify', await shop.warned('walrus verify'))
+  expect(await shop.run(`${verify} ${PLACE}`)).toMatch(/gap +mails\/0/)
+})
+
 test('a job whose record or result is damaged is added again after the advised repair', async () => {
   const shop = createShop()
   const first = await shop.open()

@@ -118,21 +118,21 @@ test(`${hanging.title}: with timeoutMs, it fails and the queue moves on`, async 
 
 type Alarm = { set(): void; ring(): void }
 
-/** An entity whose reminder is an hour late when it is set. `rung` has the keys whose reminder has been handled. */
+/** An entity whose reminder is an hour late when it is set. `rung` has the time of each one that was handled. */
 function alarmType({ apply = (): void => {}, ring = async (): Promise<void> => {} } = {}) {
-  const rung: string[] = []
+  const rung: number[] = []
   const type = defineJournaledActor<Alarm, number, number>({
     initial: 0,
     apply(count) {
       apply()
       return count + 1
     },
-    commands: (context, { persist, remind }) => ({
+    commands: (_context, { persist, remind }) => ({
       set() {
         remind('wake', { at: Date.now() - 3_600_000 }).ring()
         return persist(1)
       },
-      ring: () => ring().then(() => void rung.push(context.self.name)),
+      ring: () => ring().then(() => void rung.push(Date.now())),
     }),
   })
   return { type, rung }
