@@ -87,6 +87,8 @@ export class QueueStore {
   #written: { offset: number; bytes: number; trims: boolean } | undefined
   #cleanedTo: number
   #logBytes: number
+  /** The part of `#logBytes` that is below `end`. The size of damaged records is not known, so it is what remains once cleaning is there. */
+  #uncleaned: { end: number; bytes: number } | undefined
   /** Cleaned, but not trimmed yet. */
   #cleanedBytes = 0
   #trimming: Promise<void> | undefined
@@ -414,7 +416,8 @@ export class QueueStore {
     const { table } = state
     const live = new Map<number, JobRecord>()
     const lost: number[] = []
-    let bytes = 0
+    const uncleaned = this.#uncleaned ?? { end: this.seen, bytes: this.#logBytes }
+    let [bytes, bytesLeft] = [0, uncleaned.bytes]
     const isAt = (number: number, offset: number): boolean => {
       const slot = table.slotOf(number)
       return slot >= 0 && table.double(slot, RECORD_AT) === offset
@@ -422,6 +425,7 @@ export class QueueStore {
     const visit = (record: Scanned): void => {
       const { offset } = record
       bytes += record.bytes
+      if (offset < uncleaned.end) bytesLeft -= record.bytes
       if (!record.isEntry) return void (isAt(offset, offset) && live.set(offset, record.job(true)[0]))
       for (const row of record.entry().rows) if (row[7] !== undefined && isAt(row[0], offset)) live.set(row[0], row[7])
     }
@@ -458,8 +462,8 @@ export class QueueStore {
     // Small records can have large results. The next turn reads this step again, and copies the rest.
     if (this.#copies.size < live.size) return
     this.#cleanedTo = next
-    // The size of damaged records is not known, so the count is corrected when everything is cleaned.
-    this.#logBytes = next === this.seen ? 0 : this.#logBytes - bytes
+    this.#uncleaned = next < uncleaned.end ? { end: uncleaned.end, bytes: bytesLeft } : undefined
+    this.#logBytes = next === this.seen ? 0 : this.#logBytes - bytes - (this.#uncleaned ? 0 : bytesLeft)
     this.#cleanedBytes += bytes
   }
 
