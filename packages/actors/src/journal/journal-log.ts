@@ -88,7 +88,7 @@ export class JournalLog {
       next: this.offsetNext,
       sequenceNext: this.#sequenceNext,
       read: (from) => this.#read(from),
-      mayLackBeginning: async () => (await acceptedDamageOf(this.#topic, 0)).mayLackBeginning,
+      mayLackBeginning: async () => (await acceptedDamageOf(this.#topic.parts, 0)).mayLackBeginning,
     }
   }
 

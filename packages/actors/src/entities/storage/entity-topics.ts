@@ -183,7 +183,7 @@ export class EntityTopicPartition implements LogPartition {
   }
 
   acceptedDamage(): Promise<AcceptedDamage> {
-    return acceptedDamageOf(this.#topic, this.#partition)
+    return acceptedDamageOf(this.#topic.parts, this.#partition)
   }
 
   lookup(): RecordLookup {

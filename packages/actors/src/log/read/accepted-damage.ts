@@ -1,4 +1,5 @@
-import type { Topic } from '../topic.js'
+import type { LogClient } from '../client/log-client.js'
+import type { TopicPlace } from '../client/place.js'
 
 /** What the operator has accepted, beyond the gaps that a read reports. */
 export interface AcceptedDamage {
@@ -10,11 +11,13 @@ export interface AcceptedDamage {
 
 export const NO_DAMAGE: AcceptedDamage = { shortenedAt: -1, mayLackBeginning: false }
 
-export async function acceptedDamageOf({ name, parts }: Topic<unknown>, partition: number): Promise<AcceptedDamage> {
-  const { client, place } = parts
+export async function acceptedDamageOf(
+  { client, place }: { client: LogClient; place: TopicPlace },
+  partition: number,
+): Promise<AcceptedDamage> {
   // A cluster refills a damaged replica instead.
   if (client.isInCluster) return NO_DAMAGE
-  const histories = await client.control.histories({ topic: name, slot: place.partitions[0].slot })
+  const histories = await client.control.histories({ topic: place.config.name, slot: place.partitions[0].slot })
   const shortenedAt = histories[partition].findLast(({ followsDamage }) => followsDamage)?.offset ?? -1
   return { shortenedAt, mayLackBeginning: shortenedAt >= 0 || place.partitions[partition].skip }
 }
