@@ -444,7 +444,7 @@ export {
   SHARED_FOLDER,
   shareDirectory,
 } from './storage/directory-lock.js'
-export { RESERVE_FILE } from './storage/disk-reserve.js'
+export { DiskReserve, RESERVE_FILE } from './storage/disk-reserve.js'
 export { tryLockFile } from './storage/file-lock.js'
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'
 export { GIT_IGNORE_FILE, ignoreInGitIfNew } from './storage/git-ignore.js'

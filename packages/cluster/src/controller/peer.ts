@@ -82,6 +82,11 @@ export class Peer {
     if (reads.length > 0) this.#user.answered(reads)
   }
 
+  /** See `RaftStore`. */
+  fillReserve(bytes: number): void {
+    this.#store.fillReserve(bytes)
+  }
+
   close(): void {
     this.#isClosed = true
     this.#store.close()

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { encodeBatch } from '@walrus-log/core'
+import { DiskReserve, encodeBatch, RESERVE_FILE } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { Packr } from '../packr.js'
 import { type RaftWrite, restore, type StoredRaftState } from '../raft/raft.js'
@@ -26,6 +26,7 @@ export interface RaftStoreOptions {
 export class RaftStore {
   readonly #options: RaftStoreOptions
   readonly #log: ReplicaLog
+  readonly #reserve: DiskReserve
   /** Number of the last write. */
   #number = 0
   /** Offset of the last write with a snapshot. */
@@ -34,11 +35,18 @@ export class RaftStore {
 
   constructor(options: RaftStoreOptions) {
     const { machine, directory, segmentBytes } = options
-    const { fs, dateMs: now } = machine
+    const { dateMs: now } = machine
+    const fs = new DiskReserve(machine.fs, path.join(directory, RESERVE_FILE))
     this.#options = options
+    this.#reserve = fs
     const markFile = path.join(path.dirname(directory), '.synced', path.basename(directory))
     this.#log = new ReplicaLog({ fs, directory, partition: 0, segmentBytes, now, markFile, hasNoNamedProducers: true })
     this.#log.open()
+  }
+
+  /** Sets disk space aside, if there is any, for the writes on a full disk. */
+  fillReserve(bytes: number): void {
+    this.#reserve.fill(bytes)
   }
 
   stored(): StoredRaftState {

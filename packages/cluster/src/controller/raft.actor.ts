@@ -24,6 +24,8 @@ export interface RaftPeer {
   compact(index: number, data: Uint8Array): void
   /** Reports that a node's process has exited. If it was the Raft leader, the election need not wait for a timeout. */
   miss(node: number): void
+  /** Sets disk space aside, or replaces what has been used of it, so that a queue's trims commit on full disks. */
+  fillReserve(): void
   status(): RaftStatus
 }
 
@@ -46,6 +48,8 @@ const HURRIED_TICK_MS = 30
 const HURRIED_TICKS = 35
 /** How many entries are kept from before a snapshot. A peer that lags by no more than this does not need the snapshot. */
 const ENTRIES_KEPT = 1000
+/** Enough for a few thousand trims. */
+const RESERVE_BYTES = 1024 * 1024
 
 /** Defines the peer's actor. `onMade` lets a simulation check invariants. */
 export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTES, onMade?: (raft: Raft) => void) =>
@@ -152,6 +156,7 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
         hurry(node, HURRIED_TICKS)
         turnLater()
       },
+      fillReserve: () => peer.fillReserve(machine.sooner?.(RESERVE_BYTES) ?? RESERVE_BYTES),
       status: () => raft.status,
     }
   })

@@ -27,7 +27,7 @@ import type { Dispatcher } from './dispatch.js'
 import { refuseBackupAsDataDir } from './membership/adoption.js'
 import { readIdentity, refuseIfSecure } from './membership/identity.js'
 import { joinOrFound } from './membership/joining.js'
-import { LocalPeer, PEER_NAME, starting } from './membership/local-peer.js'
+import { LocalPeer, makeRoomToStart, PEER_NAME, starting } from './membership/local-peer.js'
 import { NodeMembership } from './membership/membership.js'
 import { Quorum } from './membership/quorum.js'
 import { BEAT_MS, type FilledNodeOptions, hasSecret } from './options.js'
@@ -63,6 +63,7 @@ export class NodeBase {
     fs.makeDirectory(directory)
     this.#lock = machine.lock(directory)
     try {
+      makeRoomToStart(fs, directory)
       machine.ignoreInGitIfNew?.(directory)
       requireKnownPartitions(fs, directory, true)
       syncIfCopied(fs, directory)

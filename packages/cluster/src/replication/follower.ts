@@ -81,6 +81,8 @@ export class Follower {
     const message: ReplicateReply = { type: 'fed', epoch, session, next, synced, committed: this.#state.committed }
     if (isGap) message.isGap = true
     if (log.first > this.#state.trimmed) message.first = log.first
+    const roomBytes = log.reserve?.roomBytes
+    if (roomBytes !== undefined) message.roomBytes = roomBytes
     services.send(node, message)
   }
 

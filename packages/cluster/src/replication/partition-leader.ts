@@ -34,6 +34,9 @@ const WARN_BEATS = 20
 /** The record limit per lease doubles each time this many leases accumulate, because the metadata keeps every non-empty lease. */
 const LEASES_OF_A_LENGTH = 1000
 
+/** How long a queue's leader keeps the lease while only its own disk is full. Equal disks fill up and drain moments apart, and a handover costs a replay. */
+const FULL_ALONE_MS = 3000
+
 /** A submission whose records are in the log, and not committed yet. */
 interface Waiting {
   /** The offset after the submission's records. */
@@ -66,6 +69,8 @@ export class PartitionLeader {
   readonly #proposed = new Set<number>()
   #checkAtMs: number
   #beatsSought = 0
+  /** Since when this replica of a queue has had a full disk, while a majority has had room. */
+  #fullAloneMs: number | undefined
   /** A lease with Kafka writes never counts as full, because a leader change forces Kafka clients to look up the leader and retry. */
   #hasKafkaWrites = false
 
@@ -124,6 +129,37 @@ export class PartitionLeader {
     return this.#replicator.dueMs
   }
 
+  /** Set while a queue refuses jobs: what is left for entries here, and on enough followers to commit them. */
+  get roomBytes(): number | undefined {
+    const { reserve } = this.#state.log
+    if (reserve === undefined) return undefined
+    const bytes = Math.min(reserve.roomBytes ?? Number.POSITIVE_INFINITY, this.#followersRoomBytes)
+    return bytes === Number.POSITIVE_INFINITY ? undefined : bytes
+  }
+
+  /** The least room among the followers that a commit needs, if it chooses those with the most. */
+  get #followersRoomBytes(): number {
+    const { copies } = this.#lease
+    let least = Number.POSITIVE_INFINITY
+    let most = Number.NEGATIVE_INFINITY
+    for (let index = 0; index < copies.length; index++) {
+      const bytes = this.#replicator.roomOf(copies[index])
+      if (bytes === undefined) continue
+      least = Math.min(least, bytes)
+      if (this.#followersWith(bytes) + 1 >= majorityOf(copies)) most = Math.max(most, bytes)
+    }
+    return most >= 0 ? most : least
+  }
+
+  /** How many followers have at least this much room. */
+  #followersWith(bytes: number): number {
+    const { copies } = this.#lease
+    let count = 0
+    for (let index = 0; index < copies.length; index++)
+      if ((this.#replicator.roomOf(copies[index]) ?? -1) >= bytes) count++
+    return count
+  }
+
   /** Whether the handover has waited too long for a majority to catch up. A failover may need fewer replicas. */
   get isStuck(): boolean {
     const { nowMs, limits } = this.#state
@@ -141,7 +177,7 @@ export class PartitionLeader {
     this.#waiting.push(waiting)
     const written = log.writeTogether(() => {
       for (let at = 0, index = 0; index < firsts.length; at += batchLength(region, at), index++)
-        waiting.outcomes.push(isEntry ? this.#apply(ADMIT, region, at) : this.#admit(region, at, firsts[index]))
+        waiting.outcomes.push(isEntry ? this.#append(region, at) : this.#admit(region, at, firsts[index]))
     })
     for (const piece of written) this.#replicator.keep(piece)
     // Duplicates are already in the log, so they are committed once the log is committed up to its current end.
@@ -187,11 +223,21 @@ export class PartitionLeader {
   }
 
   #apply(answer: number, region: Region, at: number): BatchOutcome {
+    // On full disks, the missing batch was probably refused just now.
+    if (answer === OUT_OF_SEQUENCE) return this.roomBytes === undefined ? 'sequence' : 'full'
+    if (answer !== ADMIT) return answer
+    const { reserve } = this.#state.log
+    const isFull =
+      reserve !== undefined &&
+      (this.#followersRoomBytes < Number.POSITIVE_INFINITY || !reserve.admitsJobs(batchLength(region, at)))
+    return isFull ? 'full' : this.#append(region, at)
+  }
+
+  #append(region: Region, at: number): number {
     const { log } = this.#state
-    if (answer === OUT_OF_SEQUENCE) return 'sequence'
     const offset = log.next
-    if (answer === ADMIT) log.append(region, batchLength(region, at), this.epoch, at)
-    return answer === ADMIT ? offset : answer
+    log.append(region, batchLength(region, at), this.epoch, at)
+    return offset
   }
 
   answered(node: number, message: ReplicateReply): void {
@@ -204,6 +250,8 @@ export class PartitionLeader {
 
   /** Handles the balancer's request for a different replica set or leader. */
   move(move: MoveRequest): void {
+    // A queue's replica with a full disk would only hand the lease on.
+    if (Number.isFinite(this.#replicator.roomOf(move.holder))) return
     if (!this.isOpen || move.lease !== this.#lease.number || !this.#handover.request(move)) return
     this.#handover.update()
     this.#replicator.beat(this.#committed)
@@ -283,7 +331,19 @@ export class PartitionLeader {
     this.#handover.update()
     this.#checkPrefix()
     if (this.#handover.isUrgent) this.close()
+    this.#checkRoom()
     this.#replicator.beat(this.#committed)
+  }
+
+  /** Hands a queue over if the other replicas can accept the jobs that this one refuses. */
+  #checkRoom(): void {
+    const { log, node, nowMs } = this.#state
+    const isFullAlone =
+      log.reserve?.roomBytes !== undefined &&
+      this.#followersWith(Number.POSITIVE_INFINITY) >= majorityOf(this.#lease.copies)
+    this.#fullAloneMs = isFullAlone ? (this.#fullAloneMs ?? nowMs) : undefined
+    if (nowMs < (this.#fullAloneMs ?? nowMs) + FULL_ALONE_MS) return
+    if ((this.#handover.choose()?.holder ?? node) !== node) this.close()
   }
 
   /** See `MissingPrefix`. */

@@ -38,8 +38,13 @@ export interface ReplicaProtocol extends ReplicaInlet {
   append(own: OwnBatch): Promise<boolean>
   /** Appends an entry of a queue's service. Resolves to its offset once it is committed, or to undefined like `append`. */
   appendEntry(lease: number, batch: Uint8Array): Promise<number | undefined>
-  /** The committed offset, if this node leads under that lease. With `beyond`, waits for a record at that offset, without a time limit. */
-  leaseEnd(lease: number, beyond: number | null): Promise<number | undefined>
+  /**
+   * Undefined unless this node leads under that lease. With `beyond`, waits without a time limit for a record at that offset, or until `isFull`
+   * is wrong about the disks.
+   */
+  leaseEnd(lease: number, beyond: number | null, isFull?: boolean): Promise<QueueEnd | undefined>
+  /** See `Replica`. */
+  refillReserve(): void
   /** Opens a named producer, and fences its older epochs under this and all later leases. */
   openProducer(producer: number, epochMin: number, isResumed?: boolean): Promise<ProducerOpenResult>
   /** Where the log begins and ends, if this node holds the lease. See `WaitingCalls.ends`. */
@@ -51,8 +56,8 @@ export interface ReplicaProtocol extends ReplicaInlet {
    * replica can repair is returned as an error, because throwing would stop the replica.
    */
   read(from: number, bytesMax?: number): Batches | WalrusError | undefined
-  /** For a queue's service, after `read` has returned an error. The damaged batches are left out. */
-  readPastDamage(from: number, bytesMax: number): Batches | undefined
+  /** For a queue's service, after `read` has returned an error. Skips a loss that a repair has accepted; undefined at any other damage. */
+  readPastGaps(from: number, bytesMax: number): Batches | undefined
   /** For a queue's service: see `SegmentReader.readRanges`. */
   readRanges(ranges: readonly number[], bytes: number): Uint8Array | undefined
   /** Asks the metadata to trim all replicas below `before`. Works only on the leader, and the request may be lost. */
@@ -65,6 +70,13 @@ export interface ReplicaProtocol extends ReplicaInlet {
   end(): void
   /** The topic was deleted, or the replica is moving: answers pending calls, and stops the replica. */
   drop(): void
+}
+
+export interface QueueEnd {
+  /** The committed offset. */
+  next: number
+  /** See `PartitionLeader`. */
+  roomBytes: number | undefined
 }
 
 export interface LeaderEnds extends LogEnds {

@@ -1,11 +1,20 @@
 // The actor that runs one replica: connects the rules in replica.ts to real files, timers and the node.
 
 import { type ActorContext, defineActor } from '@walrus-log/actors'
-import { freeBytes, isError, SEGMENT_BYTES_MAX, systemErrorCode, TopicStore, WalrusError } from '@walrus-log/core'
+import {
+  freeBytes,
+  isError,
+  QueueReserve,
+  SEGMENT_BYTES_MAX,
+  systemErrorCode,
+  TopicStore,
+  WalrusError,
+} from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
 import { isCopiedForward } from './copied-forward.js'
 import { PIN_MS } from './handover.js'
 import { ReplicaMaintenance } from './maintenance/maintenance.js'
+import { type CleanupRequest, type CleanupResult, maintenanceTasksOn } from './maintenance/maintenance-tasks.js'
 import { Replica } from './replica.js'
 import type { ReplicaInlet, ReplicaOptions, ReplicaProtocol } from './replica-calls.js'
 import { ReplicaLog } from './storage/replica-log.js'
@@ -50,8 +59,10 @@ function runReplica(
     throw new WalrusError('TOPIC_MISMATCH', message)
   }
   const partitionDirectory = store.partitionDirectory(topic, args.partition)
+  const reserve = config.owner === 'queue' ? new QueueReserve(fs, partitionDirectory) : undefined
   const log = new ReplicaLog({
-    fs,
+    fs: reserve?.fs ?? fs,
+    reserve,
     storage,
     directory: partitionDirectory,
     partition: args.partition,
@@ -109,9 +120,21 @@ function runReplica(
     void task.then(finish, (error) => finish(undefined, error)).catch(end)
   }
   const tasks = maintenanceUser.ask.with({ timeoutMs: Number.POSITIVE_INFINITY })
+  /** A trimmed segment is removed only after it has been sealed. On a full disk, a queue's reserve pays for that, and only this thread may use it. */
+  const cleanUpHere = async ({ fs }: QueueReserve, request: CleanupRequest): Promise<CleanupResult> => {
+    const result = maintenanceTasksOn(fs, () => false).cleanUp(partitionDirectory, request)
+    partition.refillReserve()
+    return result
+  }
   const maintenance = new ReplicaMaintenance(partition, config, {
     dateMs,
-    cleanUp: (request, done) => settle(tasks.cleanUp(key, partitionDirectory, request), done),
+    cleanUp: (request, done) =>
+      settle(
+        reserve?.roomBytes === undefined
+          ? tasks.cleanUp(key, partitionDirectory, request)
+          : cleanUpHere(reserve, request),
+        done,
+      ),
     rewrite: (request, done) => settle(tasks.rewrite(key, partitionDirectory, request), done),
     stop: () => void maintenanceUser.tell.stop(key),
     trim: forget,
@@ -316,10 +339,15 @@ function runReplica(
       turnSoon()
       return typeof outcome === 'number' ? outcome : undefined
     },
-    async leaseEnd(lease, beyond) {
-      const ends = await calls.ends(beyond, Number.POSITIVE_INFINITY)
-      return !isOver && partition.lease?.number === lease ? ends?.next : undefined
+    async leaseEnd(lease, beyond, isFull) {
+      const ends = await calls.ends(beyond, Number.POSITIVE_INFINITY, isFull)
+      if (ends === undefined || isOver || partition.lease?.number !== lease) return undefined
+      return { next: ends.next, roomBytes: partition.roomBytes }
     },
+    refillReserve: guard(() => {
+      partition.refillReserve()
+      turnLater()
+    }),
     openProducer: async (producer, epochMin, isResumed) =>
       isPaused
         ? { refused: 'not-holder', epoch: 0, lastSequence: -1 }
@@ -349,9 +377,14 @@ function runReplica(
       }
     },
     read: readOwn,
-    readPastDamage: guard((from: number, bytesMax: number) =>
-      from >= partition.first ? log.readPastDamage(from, partition.committed, bytesMax) : undefined,
-    ),
+    readPastGaps: guard((from: number, bytesMax: number) => {
+      try {
+        return from >= partition.first ? log.readPastGaps(from, partition.committed, bytesMax) : undefined
+      } catch (error) {
+        if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+        return undefined
+      }
+    }),
     readRanges: guard((ranges: readonly number[], bytes: number) => log.readRanges(ranges, bytes)),
     forget,
     takeStoredProducers(offset, producers) {

@@ -123,6 +123,11 @@ export class Replica implements ReplicaState {
     return this.#role instanceof PartitionLeader && this.#role.isPinned
   }
 
+  /** On a queue's leader: see `PartitionLeader`. */
+  get roomBytes(): number | undefined {
+    return this.#role instanceof PartitionLeader ? this.#role.roomBytes : undefined
+  }
+
   /** On the leader: the replicas that have not caught up. */
   get behind(): number[] {
     return this.#role instanceof PartitionLeader ? this.#role.behind : []
@@ -323,7 +328,9 @@ export class Replica implements ReplicaState {
   /** `done` is called once, possibly synchronously. */
   submit(submission: Submission, done: (settled: SubmissionReply) => void): void {
     const role = this.#role
-    const isRefusing = this.#shortage !== undefined && this.nowMs < this.#shortage.refusesUntilMs
+    // A queue's reserve refuses jobs by itself, and its entries are what frees space.
+    const isRefusing =
+      this.#shortage !== undefined && this.nowMs < this.#shortage.refusesUntilMs && this.log.reserve === undefined
     if (role instanceof PartitionLeader && !isRefusing) this.#guard(() => role.submit(submission, done))
     else done('not-holder')
   }
@@ -426,6 +433,7 @@ export class Replica implements ReplicaState {
       this.#repair()
     this.#forget()
     this.#checkFreeSpace()
+    this.refillReserve()
     if (lease === undefined) return
     if (this.#role instanceof PartitionLeader && (this.#isDiskStuck || this.#role.isStuck)) this.#resign()
     // Give up this failover, because a replica with a working disk may succeed.
@@ -439,6 +447,11 @@ export class Replica implements ReplicaState {
       this.#role.beat()
       if (this.#isFailoverDue(lease)) this.#startFailover()
     })
+  }
+
+  /** Lets a queue's reserve take up the space that has become free. */
+  refillReserve(): void {
+    if (this.#failure === undefined) this.log.refillReserve()
   }
 
   #checkFreeSpace(): void {

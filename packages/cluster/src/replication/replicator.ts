@@ -51,6 +51,8 @@ interface FollowerProgress {
   divergedAt: number | undefined
   /** The committed offset, as known to the replica. */
   committed: number
+  /** See `ReplicateReply`. */
+  roomBytes: number | undefined
   /** The trim offset that was last sent. */
   trimmed: number
   /** The end offsets of the chunks in flight. */
@@ -107,6 +109,7 @@ export class Replicator {
       next: -1,
       divergedAt: undefined,
       committed: 0,
+      roomBytes: undefined,
       trimmed: 0,
       inFlight: [],
       goal: this.#state.committed,
@@ -129,6 +132,13 @@ export class Replicator {
     return this.#followers.get(node)?.first
   }
 
+  /** What is left of a queue's reserve on the node, or infinity while its disk has room. Undefined if it is dead or has not replied. */
+  roomOf(node: number): number | undefined {
+    const follower = this.#followers.get(node)
+    if (follower === undefined || follower.next < 0 || !this.#state.nodes.get(node)?.isAlive) return undefined
+    return follower.roomBytes ?? Number.POSITIVE_INFINITY
+  }
+
   /** Whether the replica has replied, and its log reaches the start of this one. */
   canContinue(node: number): boolean {
     return (this.#followers.get(node)?.next ?? -1) >= this.#state.log.base
@@ -141,7 +151,8 @@ export class Replicator {
   }
 
   /** Processes a replica's reply. Returns false if it belongs to another session, or shows that the replica has diverged. */
-  answered(node: number, { session, next, synced, committed, isGap, first = 0 }: ReplicateReply): boolean {
+  answered(node: number, reply: ReplicateReply): boolean {
+    const { session, next, synced, committed, isGap, first = 0 } = reply
     const follower = this.#followers.get(node)
     if (session !== follower?.session) return false
     // A failover may find a replica with a longer log, but no replica can be ahead of a leader.
@@ -162,6 +173,7 @@ export class Replicator {
     while (follower.inFlight.length > 0 && follower.inFlight[0] <= next) follower.inFlight.shift()
     follower.synced = Math.max(follower.synced, synced)
     follower.committed = committed
+    follower.roomBytes = reply.roomBytes
     return true
   }
 
@@ -286,7 +298,12 @@ export class Replicator {
       // Recently sent batches serve as the heartbeat.
       if (follower.sent !== undefined && nowMs < follower.sentMs + limits.beatMs) continue
       const awaitsTrim = isCopiedForward && follower.trimmed < trimmed
-      if (follower.synced < log.next || follower.committed < committed || awaitsTrim)
+      if (
+        follower.synced < log.next ||
+        follower.committed < committed ||
+        awaitsTrim ||
+        follower.roomBytes !== undefined
+      )
         this.#send(node, follower, committed)
     }
   }

@@ -29,6 +29,8 @@ export interface OwnBatch extends Pick<Submission, 'lease' | 'isEntry'> {
 interface WaitingReader {
   beyond: number
   untilMs: number
+  /** If set, the wait also ends once a queue's disks are no longer in this state. */
+  isFull: boolean | undefined
   resolve: () => void
 }
 
@@ -84,11 +86,11 @@ export class WaitingCalls {
   }
 
   /** With `beyond`, waits up to `waitMs` for a record at that offset. Resolves to undefined if this node does not hold the lease. */
-  async ends(beyond: number | null, waitMs = FOLLOW_MS): Promise<LogEnds | undefined> {
+  async ends(beyond: number | null, waitMs = FOLLOW_MS, isFull?: boolean): Promise<LogEnds | undefined> {
     const partition = this.#partition
     if (beyond !== null && !this.#isOver && partition.isLeader && partition.committed <= beyond) {
       const untilMs = this.#machine.nowMs() + waitMs
-      await new Promise<void>((resolve) => this.#readers.push({ beyond, untilMs, resolve }))
+      await new Promise<void>((resolve) => this.#readers.push({ beyond, untilMs, isFull, resolve }))
     }
     return partition.isLeader
       ? { first: Math.min(partition.begin, partition.committed), next: partition.committed }
@@ -106,8 +108,9 @@ export class WaitingCalls {
   wakeReaders(): void {
     if (this.#readers.length === 0) return
     const nowMs = this.#machine.nowMs()
-    const { isLeader, committed } = this.#partition
-    const isOver = ({ beyond, untilMs }: WaitingReader): boolean => !isLeader || committed > beyond || nowMs > untilMs
+    const { isLeader, committed, roomBytes } = this.#partition
+    const isOver = ({ beyond, untilMs, isFull }: WaitingReader): boolean =>
+      !isLeader || committed > beyond || nowMs > untilMs || isFull === (roomBytes === undefined)
     if (!this.#readers.some(isOver)) return
     const over = this.#readers.filter(isOver)
     this.#readers = this.#readers.filter((reader) => !isOver(reader))

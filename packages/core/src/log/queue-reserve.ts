@@ -7,6 +7,7 @@ import { DiskReserve, RESERVE_FILE } from '../storage/disk-reserve.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { fileBytes } from '../storage/publish-file.js'
 import type { PartitionLog } from './partition-log.js'
+import { loadState } from './state-file.js'
 
 /** The reserve grows in steps of this size, and has at least one. */
 const STEP_BYTES = 128 * 1024
@@ -57,19 +58,27 @@ export class QueueReserve {
     }
   }
 
-  /** Call when the partition has been opened for the first time. An empty one sets nothing aside. */
+  /** Call when the partition has been opened. An empty one sets nothing aside. */
   onOpened(log: PartitionLog): void {
     if (log.offsetNext === 0) return
     this.#measure(log)
     this.#fill(this.#wholeBytes)
   }
 
+  /** Trimmed records need no reserve. Their segment may stay until more jobs have come, and a reserve for it would keep those out. */
   #measure(log: PartitionLog): void {
     this.#logBytes = log.positionWritten
     try {
-      for (let at = log.bases.length - 1; at >= 0 && this.#wholeBytes < RESERVE_BYTES_MAX; at--) {
-        const file = path.join(this.#directory, segmentFileName(log.bases[at]))
-        if (log.bases[at] < log.openBaseOffset) this.#logBytes += fileBytes(this.fs, file)
+      const { offsetFirst } = loadState(this.fs, this.#directory)
+      const keptOf = (bytes: number, base: number, end: number): number =>
+        base < offsetFirst ? Math.ceil((bytes * Math.max(end - offsetFirst, 1)) / Math.max(end - base, 1)) : bytes
+      let end = log.openBaseOffset
+      this.#logBytes = keptOf(log.positionWritten, end, log.offsetNext)
+      for (let at = log.bases.length - 1; at >= 0 && end > offsetFirst && this.#wholeBytes < RESERVE_BYTES_MAX; at--) {
+        const base = log.bases[at]
+        if (base >= end) continue
+        this.#logBytes += keptOf(fileBytes(this.fs, path.join(this.#directory, segmentFileName(base))), base, end)
+        end = base
       }
     } catch {
       // The earlier segments have been trimmed.

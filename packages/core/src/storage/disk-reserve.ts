@@ -49,6 +49,11 @@ export class DiskReserve implements FileSystem {
     return this.#bytes
   }
 
+  /** Call if the file may have been moved or removed. */
+  recount(): void {
+    this.#bytes = undefined
+  }
+
   /** Sets `bytes` aside. If the disk is too full for that, it keeps up to `partMax` of what it got, and returns false. */
   fill(bytes: number, partMax = bytes): boolean {
     try {
@@ -67,6 +72,15 @@ export class DiskReserve implements FileSystem {
       if (this.bytes > bytes) this.#change((file) => file.truncate(bytes))
     } catch {
       // A larger reserve does no harm.
+    }
+  }
+
+  /** Gives back up to `bytes`, if it can. */
+  release(bytes: number): void {
+    try {
+      this.shrink(Math.max(this.bytes - bytes, 0))
+    } catch {
+      // The write that needs the space reports the fault.
     }
   }
 

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { RESERVE_FILE } from '#core/storage/disk-reserve.js'
 import type { FileSystem, OpenFile } from '#core/storage/file-system.js'
 import { below, type Random } from './random.js'
 import { SimulatedDirectory } from './simulated-directory.js'
@@ -66,7 +67,7 @@ export class SimulatedDisk implements FileSystem {
   meanwhile: { calls: number; action: () => void } | undefined
   /** The directories in which a segment's pages were dropped since the last power failure. Their data may be readable but not durable. */
   readonly droppedIn = new Set<string>()
-  /** The free space. Only writes to unallocated sectors reduce it. */
+  /** The free space. Only writes to unallocated sectors reduce it. Removing a file raises it, and so does truncating a reserve. */
   bytesFree = Number.POSITIVE_INFINITY
   readonly counts = new Map<Fault, number>()
   /** Receives a line for each call, for debugging a failure. */
@@ -231,6 +232,7 @@ export class SimulatedDisk implements FileSystem {
       },
       truncate: (length) => {
         step('metadata', `truncate to ${length}`)
+        if (name === RESERVE_FILE) this.bytesFree += node.freeFrom(length)
         node.resize(length)
       },
       size: () => node.cache.length,

@@ -46,6 +46,14 @@ export class SimulatedFile {
     for (const sector of this.dirty) if (sector * SECTOR_BYTES >= length) this.dirty.delete(sector)
   }
 
+  /** Gives up the space beyond `length`, and returns how much that is. */
+  freeFrom(length: number): number {
+    for (const sector of this.allocated) if (sector * SECTOR_BYTES >= length) this.allocated.delete(sector)
+    const bytes = Math.max(this.bytesTaken - length, 0)
+    this.bytesTaken -= bytes
+    return bytes
+  }
+
   #markDirty(from: number, to: number): void {
     for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < to; sector++) {
       this.dirty.add(sector)

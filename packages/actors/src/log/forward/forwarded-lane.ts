@@ -38,8 +38,13 @@ const LAST_ANSWER_MS = 200
 export const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
 
 const DIVERGED = encodeRefusal('diverged')
+const NO_ROOM = encodeRefusal('write', { code: 'ENOSPC' })
 /** Ends an attempt whose check has failed. Nothing was sent, and the next attempt follows after a backoff. */
 const UNCHECKED = new WalrusError('NOT_CONNECTED', 'the owner of the log cannot open the topic; send it again')
+
+/** Whether a queue's leader has refused the batch, because its disks are full. Any other `DISK_FULL` concerns one node, and may pass. */
+const isQueueFull = (error: unknown): boolean =>
+  systemErrorCode(error) === 'DISK_FULL' && 'isRefusal' in (error as Error)
 
 interface SentBatch {
   bytes: number
@@ -191,7 +196,7 @@ export class ForwardedLane {
         if (sent === this.#sent) this.#settle(batch, offset)
       },
       (error) => {
-        if (systemErrorCode(error) === 'NOT_CONNECTED' || isFinalRefusal(error)) doubt.attempts--
+        if (systemErrorCode(error) === 'NOT_CONNECTED' || isFinalRefusal(error) || isQueueFull(error)) doubt.attempts--
         if (sent === this.#sent) this.#refused(batch, error)
       },
     )
@@ -206,6 +211,9 @@ export class ForwardedLane {
     // All earlier batches are acknowledged, so the missing sequences were never sent.
     else if (code === 'OUT_OF_SEQUENCE' && batch.isFirst) this.#settle(batch, encodeRefusal('sequence'))
     else if (isFinalRefusal(error) && batch === this.#sent[0]) this.#denied(error)
+    // If an earlier attempt may have stored the batch, a later one must tell.
+    else if (isQueueFull(error) && batch === this.#sent[0] && this.#doubts[0].attempts === 0)
+      this.#failAll(NO_ROOM, NO_ROOM)
     else this.#sendAgain()
     if (error === CHECKED) this.#endBackoff()
   }

@@ -52,7 +52,8 @@ export function shortHeadOf({ partition, message }: ToReplica): Uint8Array | und
     message.type === 'fed' &&
     message.isGap === undefined &&
     message.newer === undefined &&
-    message.first === undefined
+    message.first === undefined &&
+    message.roomBytes === undefined
   ) {
     kind = REPLICATE_REPLY
     words[1] = message.epoch
@@ -99,7 +100,7 @@ export function fromShort(frame: Buffer, at: number, headEnd: number): NodeMessa
   const partition = frame.toString('utf8', nameAt, nameAt + frame[at + 2] + (frame[at + 3] << 8))
   for (let from = at; from < nameAt; from++) bytes[from - at] = frame[from]
   if (kind === REPLICATE_REPLY) {
-    const reply: Required<Omit<ReplicateReply, 'isGap' | 'newer' | 'first'>> = {
+    const reply: Required<Omit<ReplicateReply, 'isGap' | 'newer' | 'first' | 'roomBytes'>> = {
       type: 'fed',
       epoch: integerAt(1),
       session: integerAt(2),

@@ -57,6 +57,10 @@ export function refusal(partition: string, refused: SubmissionRefusal): WalrusEr
       'INVALID_ARGUMENT',
       'the data is not a sequence of complete producer batches; see docs/internals/protocol.md',
     )
+  if (refused === 'full') {
+    const message = `the disks of ${partition} are full, so the queue refuses jobs; free some space, then try again`
+    return Object.assign(new WalrusError('DISK_FULL', message), { isRefusal: true })
+  }
   if (refused === 'sequence' || refused === 'unknown-producer')
     return new WalrusError('OUT_OF_SEQUENCE', `earlier records have not reached ${partition}; send them first`)
   return new WalrusError('ASK_TIMEOUT', `this node is not the leader of ${partition} now; retry`)

@@ -13,7 +13,7 @@ import {
 } from '@walrus-log/core'
 import type { WriteHold } from '../../backup/write-hold.js'
 import { pause } from '../../machine.js'
-import type { ReplicaProtocol } from '../../replication/replica-calls.js'
+import type { QueueEnd, ReplicaProtocol } from '../../replication/replica-calls.js'
 import type { PartDependencies } from '../part.js'
 import type { Tier } from '../tier/tier.js'
 import { refusal } from './appends.js'
@@ -44,9 +44,17 @@ const RETRY_MS_MIN = 2
 const RETRY_MS_MAX = 100
 /** A call that timed out could still take effect. If the replica hangs, another node takes the lease. */
 const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY }
+const FAILED: QueueEnd = { next: Number.POSITIVE_INFINITY, roomBytes: undefined }
+
+const ignore = (): void => {}
 
 export class ReplicatedQueueLog implements QueueLog {
   first = 0
+  /** `roomBytes` is as of the last `end`. */
+  readonly reserve = {
+    roomBytes: undefined as number | undefined,
+    refill: (): Promise<void> => this.#ask((calls) => calls.refillReserve().then(() => true)).then(ignore, ignore),
+  }
   readonly #options: QueueLogOptions
   readonly #lease: QueueLease
   readonly #calls: ReplicaCalls
@@ -95,8 +103,10 @@ export class ReplicatedQueueLog implements QueueLog {
   }
 
   /** The lease may have ended unnoticed, so `QueueApi` confirms it before an answer leaves the node. */
-  end(): Promise<number> {
-    return this.#ask((calls) => calls.leaseEnd(this.#lease.number, null))
+  async end(): Promise<number> {
+    const { next, roomBytes } = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, null))
+    this.reserve.roomBytes = roomBytes
+    return next
   }
 
   watch(offset: number, wake: () => void): () => void {
@@ -110,14 +120,15 @@ export class ReplicatedQueueLog implements QueueLog {
   /** At most one call waits at the replica, however often the service watches. */
   async #follow(): Promise<void> {
     this.#isFollowing = true
-    for (let end = -1; this.#watch !== undefined; ) {
+    for (let end: QueueEnd = { next: -1, roomBytes: this.reserve.roomBytes }; this.#watch !== undefined; ) {
       const { offset, wake } = this.#watch
-      if (end > offset) {
+      const isFull = this.reserve.roomBytes !== undefined
+      if (end.next > offset || isFull === (end.roomBytes === undefined)) {
         this.#watch = undefined
         wake()
       } else {
         // After a failure, the service's next turn fails too.
-        end = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, offset)).catch(() => Infinity)
+        end = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, offset, isFull)).catch(() => FAILED)
       }
     }
     this.#isFollowing = false
@@ -128,8 +139,9 @@ export class ReplicatedQueueLog implements QueueLog {
       try {
         return (await this.#options.reads.methods.read(this.#lease.partition, offset, bytesMax)) ?? undefined
       } catch (error) {
-        // Only a lone replica reports damage. Any other resigns, and the next leader has the records.
-        const intact = systemErrorCode(error) === 'SEGMENT_CORRUPT' && (await calls.readPastDamage(offset, bytesMax))
+        // Only a lone replica reports damage. Any other resigns, and the next leader has the records. A service that skipped damage would
+        // forget those jobs for good, so it waits for the file or for a repair.
+        const intact = systemErrorCode(error) === 'SEGMENT_CORRUPT' && (await calls.readPastGaps(offset, bytesMax))
         if (intact) return intact
         throw error
       }

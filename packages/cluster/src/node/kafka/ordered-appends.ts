@@ -184,6 +184,7 @@ const unknownOutcome = (reason: string): BackendError =>
 
 function refusalOf(refusal: Extract<BatchOutcome, string>): BackendError {
   if (refusal === 'fenced') return new BackendError('fenced', 'the producer has a newer epoch')
+  if (refusal === 'full') return new BackendError('storage', "the queue's disks are full")
   if (refusal === 'sequence')
     return new BackendError('out-of-sequence', "the batch does not follow the producer's last one")
   return new BackendError('unknown-producer', "the producer's first batch has not reached this partition")

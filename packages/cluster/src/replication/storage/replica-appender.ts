@@ -5,9 +5,11 @@ import {
   assert,
   batchEpoch,
   batchLength,
+  batchProducerId,
   batchRecordCount,
   type KnownGood,
   type PartitionLog,
+  QUEUE_PRODUCER_ID,
   type Region,
   type RolledSegment,
 } from '@walrus-log/core'
@@ -62,12 +64,17 @@ export class ReplicaAppender {
 
   /** Stages the batches; `maybeWrite` writes them. See `ReplicaLog.append`. */
   stage(log: PartitionLog, region: Region, bytes: number, epoch: number | undefined, from: number): void {
+    const { reserve } = this.#options
     const stretch = 2 ** Math.floor(this.#rolled.length / ROLLED_OF_A_LENGTH)
     for (let at = from; at < from + bytes; at += batchLength(region, at)) {
       const batchesEpoch = epoch ?? batchEpoch(region, at)
       assert(batchesEpoch >= this.epochLast, 'epochs never decrease')
       log.leaseEpoch = batchesEpoch
-      if (!log.fits(batchLength(region, at), batchRecordCount(region, at), stretch)) {
+      const length = batchLength(region, at)
+      const isEntry = reserve !== undefined && batchProducerId(region, at) === QUEUE_PRODUCER_ID
+      // A follower cannot refuse jobs. If its reserve cannot grow with them, it tells the leader, which refuses the next ones.
+      if (!isEntry && epoch === undefined) reserve?.admitsJobs(length)
+      if ((isEntry && reserve.onEntry(length, log)) || !log.fits(length, batchRecordCount(region, at), stretch)) {
         this.#write(log)
         log.roll()
       }
@@ -101,8 +108,10 @@ export class ReplicaAppender {
     const views = pieces.map(({ bytes }) => bytes)
     this.#smallWrites = views[0].length <= SMALL_BYTES_MAX ? this.#smallWrites + 1 : 0
     const isSyncedByItself = !this.#options.hasNoNamedProducers && log.wal?.hasTicket !== true
-    if (isSyncedByItself && this.#smallWrites >= SMALL_WRITES_MIN) log.fillAhead()
+    const { reserve } = this.#options
+    if (isSyncedByItself && this.#smallWrites >= SMALL_WRITES_MIN && reserve?.roomBytes === undefined) log.fillAhead()
     log.writeStaged(views)
+    reserve?.onWritten()
     for (const piece of pieces) this.#together?.push(piece)
     if (this.#points.length === POINTS_MAX) this.#points.pop()
     const end = writtenEnd(log)

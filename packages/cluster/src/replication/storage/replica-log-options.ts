@@ -1,6 +1,6 @@
 // The options of a replica's files, shared by `ReplicaLog` and its parts.
 
-import type { FileSystem } from '@walrus-log/core'
+import type { FileSystem, QueueReserve } from '@walrus-log/core'
 import type { ReplicaStorage } from './replica-storage.js'
 
 export interface ReplicaLogOptions {
@@ -17,6 +17,8 @@ export interface ReplicaLogOptions {
   hasNoNamedProducers?: boolean
   /** Another thread seals the segments in `rolled`, and removes trimmed ones: see `ReplicaMaintenance`. */
   hasMaintenance?: boolean
+  /** Set for a queue. `fs` must then be the reserve's. */
+  reserve?: QueueReserve | undefined
   /** The storage shared by the replicas of this thread. If it is omitted, the log syncs its own files. */
   storage?: ReplicaStorage
 }

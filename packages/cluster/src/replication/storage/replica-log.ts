@@ -17,6 +17,7 @@ import {
   type PartitionStart,
   type ProducerTable,
   producersFileName,
+  type QueueReserve,
   quarantinePartition,
   type Region,
   type RolledSegment,
@@ -108,7 +109,8 @@ export class ReplicaLog {
   }
 
   #open(): void {
-    const { fs, directory } = this.#options
+    const { fs, directory, reserve } = this.#options
+    reserve?.fs.recount()
     const acknowledged = this.#mark?.load()
     this.#syncer.invalidate()
     this.rolled.length = 0
@@ -140,6 +142,17 @@ export class ReplicaLog {
     this.#purged = state.offsetPurged ?? 0
     this.#appender.epochLast = last.offsetEnd === this.next ? last.epoch : epochOfLast(fs, directory, this.#log)
     this.#beginning = undefined
+    reserve?.onOpened(this.#log)
+  }
+
+  /** Only a queue has one. */
+  get reserve(): QueueReserve | undefined {
+    return this.#options.reserve
+  }
+
+  /** See `QueueReserve.refill`. */
+  refillReserve(): void {
+    this.reserve?.refill(this.#log)
   }
 
   get directory(): string {
@@ -366,7 +379,9 @@ export class ReplicaLog {
 
   /** Whether the disk has room for `bytes`. Writes a probe file, because free block counts ignore quotas and reserves. */
   hasRoom(bytes: number): boolean {
-    const { fs, directory } = this.#options
+    const { directory, storage } = this.#options
+    // A queue's reserve must not pay for the probe.
+    const fs = storage?.fs ?? this.#options.fs
     const probe = path.join(directory, PROBE_FILE)
     try {
       if (fs.exists(probe)) fs.remove(probe)
@@ -436,8 +451,8 @@ export class ReplicaLog {
     return this.#reader.readRanges(ranges, bytes)
   }
 
-  /** Like `read`, but skips damage. */
-  readPastDamage(offset: number, end: number, bytesMax: number): Batches | undefined {
+  /** Like `read`, but skips the gaps that a repair has left. */
+  readPastGaps(offset: number, end: number, bytesMax: number): Batches | undefined {
     const reader = new ReplicaReader(this.#options.fs, this.#options.directory, true)
     try {
       const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }

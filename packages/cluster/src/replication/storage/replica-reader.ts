@@ -60,16 +60,16 @@ function windowOf(bytes: number): Region {
 export class ReplicaReader {
   readonly #reader: SegmentReader
   readonly #directory: string
-  readonly #skip: boolean
+  readonly #skipsGaps: boolean
   /** Where readers stopped, by offset. */
   readonly #positions = new Map<number, ReadPosition>()
   #ends: ReadPosition[] = []
 
-  /** With `skip`, a read that begins in damage returns the batches after it, if any. */
-  constructor(fs: FileSystem, directory: string, skip = false) {
+  /** With `skipsGaps`, a read that begins in a gap that a repair has left returns the batches after it, if any. */
+  constructor(fs: FileSystem, directory: string, skipsGaps = false) {
     this.#directory = directory
-    this.#skip = skip
-    this.#reader = new SegmentReader(fs, directory, { skip })
+    this.#skipsGaps = skipsGaps
+    this.#reader = new SegmentReader(fs, directory)
   }
 
   /** See `ReplicaLog.readView`. */
@@ -84,7 +84,7 @@ export class ReplicaReader {
         continue
       }
       if (fill.gap?.reason === 'data-loss') {
-        if (!this.#skip) throw gapError(this.#directory, fill.gap)
+        if (!this.#skipsGaps) throw gapError(this.#directory, fill.gap)
         from = fill.next
         if (from.offset < end) continue
         return { first: end, next: end, bytes: new Uint8Array(0) }

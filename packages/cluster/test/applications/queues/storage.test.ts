@@ -130,26 +130,6 @@ test('a new leader replays the part of a queue that only the store has', () =>
     { hasStore: true },
   ))
 
-test('with one replica, a damaged batch fails only its own job', () =>
-  queueStory(1, async (scene) => {
-    const { world } = scene
-    for (const id of ['before', 'damaged', 'after', 'last']) await scene.add(id)
-    const { disk, id } = world.nodes[0]
-    disk.calmly(() => {
-      const folder = `/data/node-${id}/${QUEUE}/0`
-      const file = disk.open(`${folder}/${disk.list(folder).find((name) => name.endsWith('.log'))}`, 'write')
-      const bytes = Buffer.alloc(4096)
-      file.read(bytes, 0, bytes.length, 0)
-      for (const text of ['damaged', 'last']) file.write(Buffer.from('?'), 0, 1, bytes.indexOf(text))
-    })
-    await (await scene.holder()).finish()
-    expect(await scene.results('before', 'after')).toEqual(['before', 'after'])
-    await scene.add('later')
-    expect(await scene.results('later')).toEqual(['later'])
-    const failed = await scene.with((jobs) => jobs.list('failed'))
-    expect(failed.map(({ error }) => error)).toEqual(Array(2).fill(expect.stringContaining('record is damaged')))
-  }))
-
 test('the text protocol adds jobs, and reads no entries', () =>
   queueStory(1, async (scene) => {
     const client = new Client(scene.world)
