@@ -8,6 +8,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
+import { placeFlags } from '../options/hints.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from '../options/topic-settings.js'
 import { jsonWithTimes } from '../output/json-times.js'
 import { count, counted, lagNotes, queueNotes } from '../output/numbers.js'
@@ -86,7 +87,7 @@ async function describeTopic(
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
-    for (const note of queueNotes(config.owner === 'queue' ? [name] : [], options)) stdout.line(note)
+    for (const note of queueNotes(config.owner === 'queue' ? [name] : [], placeFlags(options))) stdout.line(note)
   }
   return EXIT_OK
 }

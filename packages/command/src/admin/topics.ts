@@ -6,6 +6,7 @@ import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
 import { locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
+import { placeFlags } from '../options/hints.js'
 import { count, durabilityText, queueNotes } from '../output/numbers.js'
 import { renderTable } from '../output/table.js'
 
@@ -50,7 +51,7 @@ async function listTopics(options: CommonOptions, { stdout }: CommandContext): P
     stdout.line(renderTable(head, rows, stdout))
     for (const note of queueNotes(
       topics.filter(({ isQueue }) => isQueue).map(({ name }) => name),
-      options,
+      placeFlags(options),
     ))
       stdout.line(note)
   }

@@ -1,7 +1,6 @@
 // Formats numbers for display.
 
 import type { Durability } from '@walrus-log/actors'
-import { type Place, placeFlags } from '../options/hints.js'
 
 /** Groups the digits itself where it can, because the first use of `Intl` adds 25 ms to the start of every command. */
 export function count(value: number): string {
@@ -33,12 +32,12 @@ export function durabilityText(durability: Durability): string {
   return typeof durability === 'string' ? durability : `synced every ${durability.everyMs} ms`
 }
 
-/** The lines to print below a table of topics, among which are these queues. */
-export const queueNotes = (queues: readonly string[], place: Place): string[] =>
+/** The lines to print below a table of topics, among which are these queues. `flags` select their log. */
+export const queueNotes = (queues: readonly string[], flags: string): string[] =>
   queues.length === 0
     ? []
     : [
-        `A queue's records are not its jobs; see 'walrus queue list${placeFlags(place)}' for ${queues.length > 3 ? counted(queues.length, 'queue') : queues.join(', ')}`,
+        `A queue's records are not its jobs; see 'walrus queue list${flags}' for ${queues.length > 3 ? counted(queues.length, 'queue') : queues.join(', ')}`,
       ]
 
 /** The lines to print below a table of groups. */

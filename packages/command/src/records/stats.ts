@@ -9,6 +9,7 @@ import { isUrl } from '../log/log-directory.js'
 import { hasStore } from '../log/mirrored-log.js'
 import { existingTopic, locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
+import { placeFlags } from '../options/hints.js'
 import { parseCount, parseSeconds } from '../options/option-values.js'
 import { jsonWithTimes } from '../output/json-times.js'
 import { count, lagNotes, queueNotes } from '../output/numbers.js'
@@ -140,7 +141,7 @@ async function showStats(
   stdout.line(rows.length > 0 ? renderTable(head, rows, stdout, 2) : `There are no topics in ${locationOf(options)}`)
   for (const note of queueNotes(
     topics.filter(({ isQueue }) => isQueue).map(({ topic }) => topic),
-    options,
+    placeFlags(options),
   ))
     stdout.line(note)
   if (store !== undefined)
