@@ -34,12 +34,7 @@ export const LEASE_RULES = [
   ['a draining replica stays until its replacement has caught up', 'handover', '...joined, ...«draining»]', '[]'],
   ['a leaving node gets no lease', 'handover', '«isFit(nodes.get(replica))»', 'true'],
   ['a leader rejects out-of-sequence batches', 'partition-leader', 'if («answer === OUT_OF_SEQUENCE»', 'false'],
-  [
-    'a leader does not append duplicates',
-    'partition-leader',
-    'if («answer === ADMIT»)\n            log.append',
-    'true',
-  ],
+  ['a leader does not append duplicates', 'partition-leader', 'if («answer !== ADMIT»)', 'false'],
   // Leadership.
   ['a leader loses its lease when it restarts', 'replica', '«lease.generation === this.generation»', 'true'],
   ['a leader does not resume a lease after resigning', 'replica', '«lease.number > this.#resigned»', 'true'],
