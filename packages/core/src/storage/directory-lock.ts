@@ -5,6 +5,7 @@ import { isDiskFull, systemErrorCode, WalrusError } from '../errors.js'
 import { processWarning } from '../process-warning.js'
 import { type DirectoryMark, listedLocks, markDirectory, marksOf } from './directory-mark.js'
 import { tryLockFile } from './file-lock.js'
+import { fileOwner, giveToFileOwner } from './file-owner.js'
 
 export const LOCK_FILE = 'LOCK'
 /** The folder in which the processes of a shared log find each other. It holds no data. */
@@ -59,6 +60,7 @@ export function ownSharedDirectory(directory: string): OwnerLock {
     if (id !== undefined && id === fileIdOf(path.join(directory, name))) return
     const renewed = holding((keep) => {
       fs.mkdirSync(path.join(directory, SHARED_FOLDER), { recursive: true })
+      giveToFileOwner(path.join(directory, SHARED_FOLDER))
       if (!lock(keep(openLockFile(directory, name)), directory))
         throw lockedBy(keep(openLockFile(directory)), directory, UNREACHABLE_REMEDY)
     })
@@ -129,6 +131,7 @@ export function lockTemporaryFile(file: string): DirectoryLock | undefined {
     try {
       // Windows cannot lock a file that is open only for appending.
       descriptor = fs.openSync(file, 'a+')
+      giveToFileOwner(file)
     } catch (error) {
       if (systemErrorCode(error) === 'EPERM' && isBeingRemoved(file)) return undefined
       throw error
@@ -195,7 +198,7 @@ function becomeWriter(directory: string, lockFile: number, keep: Keep): void {
 
 /** Root may write anywhere, as under `sudo`, and the directory's owner would learn of it only by a later `EACCES`. */
 function warnIfRoot(directory: string): void {
-  if (process.geteuid?.() !== 0) return
+  if (process.geteuid?.() !== 0 || fileOwner() !== undefined) return
   const { uid, gid } = fs.statSync(directory)
   if (uid === 0) return
   processWarning(
@@ -229,6 +232,7 @@ function openLockFile(directory: string, name = LOCK_FILE): number {
   try {
     // On a bind mount of Docker Desktop, other processes may not see a lock on the descriptor that created the file.
     if (!fs.existsSync(file)) fs.closeSync(fs.openSync(file, 'a'))
+    giveToFileOwner(file)
     return fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT)
   } catch (error) {
     const code = systemErrorCode(error)

@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import path from 'node:path'
+import { giveToFileOwner } from './file-owner.js'
 import type { FileSystem, OpenFile } from './file-system.js'
 
 const IS_WINDOWS = process.platform === 'win32'
@@ -118,7 +119,9 @@ function makeOneDirectory(directory: string): void {
   } catch (error) {
     // Some file systems report another error before they check for existence.
     if (!fs.existsSync(directory) || !fs.statSync(directory).isDirectory()) throw error
+    return
   }
+  giveToFileOwner(directory)
 }
 
 function shortWrite(): Error {
@@ -171,7 +174,14 @@ function removed(path: string): Error {
 /** The real file system, through `node:fs`. */
 export class NodeFileSystem implements FileSystem {
   open(file: string, mode: 'read' | 'write' | 'create'): OpenFile {
-    return new NodeFile(file, fs.openSync(file, FLAGS[mode]))
+    const opened = new NodeFile(file, fs.openSync(file, FLAGS[mode]))
+    try {
+      if (mode === 'create') giveToFileOwner(file)
+    } catch (error) {
+      opened.close()
+      throw error
+    }
+    return opened
   }
 
   list(directory: string): string[] {
