@@ -5,7 +5,7 @@ import { isDiskFull, systemErrorCode, WalrusError } from '../errors.js'
 import { processWarning } from '../process-warning.js'
 import { type DirectoryMark, listedLocks, markDirectory, marksOf } from './directory-mark.js'
 import { tryLockFile } from './file-lock.js'
-import { fileOwner, giveToFileOwner } from './file-owner.js'
+import { giveToFileOwner, hasFileOwner } from './file-owner.js'
 
 export const LOCK_FILE = 'LOCK'
 /** The folder in which the processes of a shared log find each other. It holds no data. */
@@ -198,7 +198,7 @@ function becomeWriter(directory: string, lockFile: number, keep: Keep): void {
 
 /** Root may write anywhere, as under `sudo`, and the directory's owner would learn of it only by a later `EACCES`. */
 function warnIfRoot(directory: string): void {
-  if (process.geteuid?.() !== 0 || fileOwner() !== undefined) return
+  if (process.geteuid?.() !== 0 || hasFileOwner()) return
   const { uid, gid } = fs.statSync(directory)
   if (uid === 0) return
   processWarning(
