@@ -132,9 +132,11 @@ export class JobRun implements Watched {
       const ownMs = performance.now() - this.startedMs - this.excusedMs
       const isForBlock = this.blockedMs > (failure === undefined ? 0 : timeoutMs / 2)
       if (isForBlock && ownMs >= timeoutMs) return this.#failForBlock()
-      // It has returned just when the block ended, so it is the likely cause. If that happens again, it runs alone.
+      // It has returned just when the block ended, so it is the likely cause. If that happens again, it runs alone, or else fails.
       if (lastBlockMs > 0 && ownMs + lastBlockMs >= timeoutMs && failure === undefined)
-        return this.#host.knowsBlocks ? this.end('release', 0, null, 'suspect') : this.#failForBlock()
+        return this.#host.knowsBlocks && !this.isSuspect
+          ? this.end('release', 0, null, 'suspect')
+          : this.#failForBlock()
     }
     if (failure !== undefined) return this.#fail(failure.error)
     if (this.#postponedMs !== undefined) return this.end('postpone', this.#postponedMs)
