@@ -15,6 +15,8 @@ test.for([
   for (const job of large('kept', 10)) world.add(job)
   await world.configure({ isPaused: true })
   world.log.batches.find(({ offset }) => offset === lostAt)!.isDamaged = true
+  // The next service does not know the sizes of these records.
+  world.crash()
   world.roomBytes = roomBytes
   await world.ask({ op: 'clear', state: 'waiting', before: lostAt + 60 })
   await world.clock.pass(1000)

@@ -23,8 +23,6 @@ async function copyForward(queue: Backlog, count: number): Promise<void> {
   while (queue.topic.offsets()[0].first < count) await litter()
   // Each turn writes an entry until the rest of the garbage is cleaned too.
   for (let seen = -1; seen !== queue.topic.offsets()[0].next; await queue.counts()) seen = queue.topic.offsets()[0].next
-  // The log is now just short of being cleaned again, which would read every job once more. Live bytes put that off.
-  for (let left = count / 5000; left > 0; left--) await queue.add('.'.repeat(1024 * 1024), { afterMs: 1e9 })
 }
 
 async function bytesPerStart(count: number, shape: ShapeName, history: History): Promise<number> {

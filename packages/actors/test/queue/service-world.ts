@@ -182,6 +182,7 @@ export class ServiceWorld {
       },
       end: () => call('end', () => log.end()),
       read: (offset, bytesMax, use) => call('read', () => log.read(offset, this.readBytes(bytesMax), use)),
+      readRanges: (ranges, bytes, use) => call('read', () => log.readRanges(ranges, bytes, use)),
       watch: (offset, wake) => {
         let timer: Timer | undefined
         const notify = (): void => {

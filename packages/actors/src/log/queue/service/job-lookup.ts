@@ -265,7 +265,7 @@ export class JobLookup {
   async #survey(table: JobTable, end: number, visit: (record: Scanned) => void): Promise<void> {
     this.#records.isFresh = true
     // The log before the first job is garbage, and may be trimmed at any time.
-    if (++this.#misses === MISSES_PER_STEP) this.#surveyedTo = Math.max(this.#surveyedTo, firstOffsetOf(table))
+    if (++this.#misses === MISSES_PER_STEP) this.#surveyedTo = Math.max(this.#surveyedTo, table.firstRecordAt)
     const steps = Math.min(Math.floor(this.#misses / MISSES_PER_STEP), SURVEY_STEPS_MAX)
     try {
       for (let step = 0; step < steps && this.#surveyedTo < end; step++)
@@ -298,13 +298,6 @@ export class JobLookup {
       for (const kind of this.#both) if (row[kind.inRow] != null) note(kind, row[0], keyAt + from, keyAt + to, row)
     })
   }
-}
-
-function firstOffsetOf(table: JobTable): number {
-  let first = Number.POSITIVE_INFINITY
-  for (let slot = 0; slot < table.slotsEnd; slot++)
-    if (table.stateOf(slot) !== FREE) first = Math.min(first, table.double(slot, RECORD_AT))
-  return first
 }
 
 /** The next jobs in the table. If the order changes, no more has been read in vain than was used. */

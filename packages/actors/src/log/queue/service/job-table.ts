@@ -326,6 +326,14 @@ export class JobTable {
     }
   }
 
+  /** The lowest offset of a job's record; infinite if there is no job. It looks at all jobs. */
+  get firstRecordAt(): number {
+    let first = Number.POSITIVE_INFINITY
+    for (let slot = 0; slot < this.slotsEnd; slot++)
+      if (this.stateOf(slot) !== FREE) first = Math.min(first, this.double(slot, RECORD_AT))
+    return first
+  }
+
   /** Whether most of the table's memory is unused. */
   get isSparse(): boolean {
     return this.slotsEnd > PAGE_ROWS && this.size < this.slotsEnd / 4

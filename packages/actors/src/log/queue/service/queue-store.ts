@@ -1,6 +1,7 @@
 import { assert, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { jobHeaderError } from '../../common/job-headers.js'
 import { INDEXED_JOBS_MAX, JOBS_MAX, type JobRecord, type QueueLog, type QueuePort } from '../../common/queue.js'
+import { GarbageMarks } from './garbage-marks.js'
 import { JobLookup } from './job-lookup.js'
 import {
   DONE,
@@ -95,6 +96,9 @@ export class QueueStore {
   readonly #copies = new Map<number, JobRecord>()
   /** A running job whose record is damaged. Cleaning waits for it. */
   #cleaningAwaits = -1
+  readonly #marks: GarbageMarks
+  /** Whether the last step of cleaning has copied no job, so that the next one may not either. */
+  #wasGarbage = true
   /** When cleaning last met damage that it may not skip. */
   #damagedMs: number | undefined
   /** On a full disk: the garbage and the room when cleaning last found its next step too costly. */
@@ -113,6 +117,7 @@ export class QueueStore {
     this.#port = port
     this.room = new QueueRoom(log.reserve)
     this.#slackBytesMax = Math.max(sooner(SLACK_BYTES), SLACK_BYTES_MIN)
+    this.#marks = new GarbageMarks(this.#slackBytesMax / 16)
     this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
     this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs())
@@ -160,7 +165,7 @@ export class QueueStore {
     const visitor = {
       visit: (record: Scanned): boolean => {
         isStopped = record.isEntry ? !this.#isOwn(record.offset) : !this.#maybeAdmit(record, hasWorkers, nowMs)
-        if (!isStopped) this.#count(record.bytes)
+        if (!isStopped) this.#count(record.offset, record.bytes)
         return !isStopped
       },
       onDamage: (from: number, to: number): void => this.#reportDamage(from, to),
@@ -206,7 +211,8 @@ export class QueueStore {
     this.#port.onFailed('reading a job of', new WalrusError('INVALID_ARGUMENT', message, { field: 'headers' }))
   }
 
-  #count(bytes: number): void {
+  #count(offset: number, bytes: number): void {
+    this.#marks.count(offset, bytes)
     const items = 1 + Math.floor(bytes / ITEM_BYTES)
     this.#logBytes += bytes
     this.#tailItems += items
@@ -347,7 +353,7 @@ export class QueueStore {
     // Unless a job has arrived meanwhile, there is nothing to read.
     if (offset !== this.seen) return
     this.seen++
-    this.#count(bytes)
+    this.#count(offset, bytes)
   }
 
   /** The last part is followed by the leases, which parts do not have. */
@@ -389,7 +395,7 @@ export class QueueStore {
   /** Makes the next entry copy the jobs among the log's first records, so that one old job does not keep all later records. */
   async clean(): Promise<void> {
     try {
-      await this.#cleanStep()
+      if (!this.#maybeSkipGarbage()) await this.#cleanStep()
     } catch (error) {
       // The damage may be in garbage, so the jobs go on, but nothing past it is trimmed until it has been repaired.
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
@@ -409,6 +415,16 @@ export class QueueStore {
 
   #decline(): void {
     this.#declined = { garbageBytes: this.#garbageBytes, roomBytes: this.room.bytes }
+  }
+
+  #maybeSkipGarbage(): boolean {
+    const skipped = this.#marks.maybeSkip(this.state.table, this.#cleanedTo, this.#wasGarbage)
+    if (skipped === undefined) return false
+    this.#cleanedBytes += Math.max(this.#logBytes - skipped[1], 0)
+    ;[this.#cleanedTo, this.#logBytes] = skipped
+    this.#uncleaned = undefined
+    this.#declined = undefined
+    return true
   }
 
   async #cleanStep(): Promise<void> {
@@ -437,6 +453,7 @@ export class QueueStore {
       if (lost.length > 0) this.#reportDamage(from, to)
     }
     const next = await records.scan(this.#cleanedTo, this.seen, this.#stepBytes, { visit, onDamage })
+    this.#wasGarbage = live.size === 0
     if (this.room.isShort && bytes > 0 && !this.#isWorthCopying(live.keys(), bytes)) return this.#decline()
     this.#declined = undefined
     const running = lost.find((slot) => table.stateOf(slot) === RUNNING)
