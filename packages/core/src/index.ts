@@ -446,6 +446,7 @@ export {
 } from './storage/directory-lock.js'
 export { DiskReserve, RESERVE_FILE } from './storage/disk-reserve.js'
 export { tryLockFile } from './storage/file-lock.js'
+export { giveToFileOwner, setFileOwner } from './storage/file-owner.js'
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'
 export { GIT_IGNORE_FILE, ignoreInGitIfNew } from './storage/git-ignore.js'
 export { type Home, HomeFileSystem, homeAt, isReplaced } from './storage/home-file-system.js'
