@@ -7,7 +7,9 @@ import {
   SCHEDULE_CANCELS_MAX,
   SCHEDULE_ITEMS_MAX,
   SCHEDULE_JOBS_MAX,
+  SCHEDULE_LISTED_MAX,
   SCHEDULED_BYTES_MAX,
+  systemErrorCode,
   type TopicConfig,
   unlessAborted,
   WalrusError,
@@ -27,6 +29,7 @@ import {
   LATEST_DUE_HEADER,
   MANUAL_HEADER,
   PAUSED_MS,
+  type PendingReply,
   parseScheduleId,
   type Repeat,
   recordPartBytes,
@@ -173,7 +176,17 @@ export class ScheduleRequests implements OpenProducer {
       gathered.recurring++
     }
     const index = gathered.items.push(item) - 1
-    const { firstId, epoch, outcomes } = await unlessAborted(signal, gathered.reply)
+    let reply: Awaited<Gathered['reply']>
+    try {
+      reply = await unlessAborted(signal, gathered.reply)
+    } catch (error) {
+      if (systemErrorCode(error) !== 'DISK_FULL' || !item.replace || repeat === undefined) throw error
+      // Applications replace their recurring records at each start, and they must be able to start on a full disk.
+      const same = await unlessAborted(signal, this.#findSame(item))
+      if (same === undefined) throw error
+      return { id: same.id, dueAt: same.dueMs, dueMs: same.dueMs, status: 'replaced', ...pausedAt(same.dueMs) }
+    }
+    const { firstId, epoch, outcomes } = reply
     const outcome = outcomes.get(index)
     const dueAt = outcome?.[2] ?? dueMs
     return {
@@ -183,6 +196,14 @@ export class ScheduleRequests implements OpenProducer {
       status: outcome?.[1] ?? 'created',
       ...pausedAt(outcome?.[2]),
     }
+  }
+
+  /** The pending record that `item` would replace without changing it. */
+  async #findSame(item: ScheduleItem): Promise<PendingReply['items'][number] | undefined> {
+    const { name: topic, createdMs } = this.#config
+    const query = { topic, createdMs, limit: SCHEDULE_LISTED_MAX, key: item.key, recurring: true }
+    const listed = await this.#client.control.scheduledRecords(query).catch(() => undefined)
+    return listed?.items.find((pending) => pending.id === item.name && isSameRecurring(pending, item))
   }
 
   async cancel(id: string, options: CallOptions | undefined): Promise<boolean> {
@@ -296,6 +317,15 @@ function recurringHeaders(packed: Uint8Array | undefined): Uint8Array | undefine
     delete headers[name]
   return encodeHeaders(headers)
 }
+
+const isSameBytes = (one: Uint8Array | null, other: Uint8Array | null): boolean =>
+  one === null || other === null ? one === other : Buffer.compare(one, other) === 0
+
+/** Due times are not compared, because a replacement with the same schedule keeps them. */
+const isSameRecurring = (one: ScheduleItem, other: ScheduleItem): boolean =>
+  one.partition === other.partition &&
+  (['key', 'headers', 'value'] as const).every((part) => isSameBytes(one[part], other[part])) &&
+  Object.entries(other.repeat!).every(([name, value]) => one.repeat?.[name as keyof Repeat] === value)
 
 function checkId(id: unknown): void {
   if (!isScheduleId(id)) throw invalidOption('id', SCHEDULE_ID_EXPECTED, id)
