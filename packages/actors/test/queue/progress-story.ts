@@ -24,6 +24,7 @@ import { DIRECTORY, DiskPartition, SmallDisk } from './small-disk.js'
 
 export const FAULTS = [
   'the queue fills the disk',
+  'the queue fills the disk, and results are larger than inputs',
   'another program fills the disk',
   'another program keeps filling the disk',
   'a damaged batch',
@@ -67,6 +68,7 @@ export class ProgressStory {
   readonly #parallel: number
   readonly #tenants: number
   readonly #inputBytes: number
+  readonly #result: Buffer
   /** The acknowledged jobs that must run, and the order in which they first did. */
   readonly #jobs = new Map<string, Job>()
   readonly #started: Job[] = []
@@ -88,7 +90,13 @@ export class ProgressStory {
     this.#parallel = fault === 'slow commits' ? 50 : [1, 5, 50][below(random, 3)]
     this.#tenants = [1, 3, 20][below(random, 3)]
     this.#inputBytes = fault.startsWith('a ') ? 2000 : [10, 300, 3000][below(random, 3)]
+    this.#result = Buffer.from('sent'.padEnd(this.#hasLargeResults ? 10 * this.#inputBytes : 0))
     this.#life = this.#begin()
+  }
+
+  /** Starts then wait while the backlog is copied forward, for which the manual has no bound. */
+  get #hasLargeResults(): boolean {
+    return this.#fault.includes('results')
   }
 
   #say(line: string): void {
@@ -229,7 +237,7 @@ export class ProgressStory {
         const job = this.#jobs.get(record?.[0] ?? '')
         if (job !== undefined && job.starts++ === 0) this.#started.push(job)
       }
-      const outcomes = grants.map(([job, , , , mark]) => [job, sequence, 'done', 0, Buffer.from('sent'), mark]) as never
+      const outcomes = grants.map(([job, , , , mark]) => [job, sequence, 'done', 0, this.#result, mark]) as never
       while (grants.length > 0 && !this.#isOver)
         if ((await this.#send({ op: 'report', worker, outcomes, progress: [] }).catch(pause)) === null) break
     }
@@ -268,7 +276,7 @@ export class ProgressStory {
 
   async #fillDisk(): Promise<void> {
     const disk = this.#disk
-    const isOwn = this.#fault === 'the queue fills the disk'
+    const isOwn = this.#fault.startsWith('the queue fills')
     if (isOwn) disk.freeBlocks = Math.max(256, (this.#inputBytes * (250 + below(this.#random, 250))) >> 10)
     await this.#addBacklog(isOwn ? 100_000 : 50 + below(this.#random, 250))
     if (!isOwn) disk.freeBlocks = 0
@@ -285,7 +293,7 @@ export class ProgressStory {
       await this.#clock.pass(FAULT_MS)
       await this.#ask({ op: 'counts' })
       assert(this.#started.length > 0, 'no job starts while another program fills the disk')
-    } else await this.#requireProgress('on the full disk')
+    } else await this.#requireProgress('on the full disk', this.#hasLargeResults ? FAULT_MS : RESUME_MS)
     assert(this.#replays <= 2, `the service has replayed its log ${this.#replays} times`)
     isFilling = false
     if (isOwn) await this.#clear('done')

@@ -54,6 +54,25 @@ test('on a full disk, each done job displaces the oldest ones, and failed jobs s
   expect((await world.counts())[3]).toBe(8)
 })
 
+test.for([
+  [4 * MIB, 'done'],
+  [MIB, undefined],
+] as const)(
+  'with a reserve of %d bytes, cleaning copies a done job only if that leaves room for the others',
+  async ([room, state]) => {
+    const world = new Script()
+    await world.finish([{ id: 'done' }], 'done', Buffer.alloc(MIB / 2))
+    await world.finish([{ id: 'failed', input: '.'.repeat(MIB / 4) }], 'failed', ['error', null])
+    // A duplicate is garbage.
+    world.add({ id: 'failed', input: '.'.repeat(MIB) })
+    world.roomBytes = room
+    await world.counts()
+    await world.clock.pass(1000)
+    expect(world.log.first).toBeGreaterThan(0)
+    expect([(await world.get('done'))?.state, (await world.get('failed'))?.state]).toEqual([state, 'failed'])
+  },
+)
+
 test('keepBytesMax bounds the inputs and results of each finished state, also after a takeover', async () => {
   const world = new Script()
   await world.configure({ keepBytesMax: 3500 })

@@ -112,7 +112,7 @@ export class QueueService {
   }
 
   get #mayGrant(): boolean {
-    return this.#isGranting && this.#store.room.allowsStarts
+    return this.#isGranting && this.#store.room.allowsStarts && !this.#store.isCleaningBehind
   }
 
   #inTurn(action: (nowMs: number) => void): void {

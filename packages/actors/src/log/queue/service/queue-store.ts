@@ -33,6 +33,12 @@ const SLACK_BYTES_MIN = 8192
 const ROWS_BYTES = 3 * STORED_ROW_BYTES
 /** On a full disk, the slack is this share of the reserve. */
 const SHORT_SLACK_SHARE = 1 / 16
+/** On a full disk, cleaning is behind once the garbage exceeds this share of the reserve. */
+const BEHIND_SHARE = 2 * SHORT_SLACK_SHARE
+/** What cleaning may need of the reserve before a trim refills it: copies of a whole segment's jobs, and a margin. */
+const SEGMENT_COPIES_BYTES = 10 * 1024 * 1024
+/** The same with room for the results of those jobs, which are copied with them. */
+const COPYING_BYTES_MAX = 18 * 1024 * 1024
 /** What a copy takes at most beside the job's own bytes, and an entry beside its rows. */
 const COPY_BYTES = 64
 const ENTRY_BYTES = 256
@@ -382,6 +388,12 @@ export class QueueStore {
     return Math.max(this.#garbageBytes - garbageBytes, this.room.bytes - roomBytes) > this.#stepBytes
   }
 
+  /** Whether starts must wait for cleaning. Their results would use up the reserve before it has passed the backlog, and reached the garbage. */
+  get isCleaningBehind(): boolean {
+    const isLow = this.room.bytes < Math.min(2 * this.state.table.liveBytes, COPYING_BYTES_MAX)
+    return isLow && this.#garbageBytes > this.room.bytes * BEHIND_SHARE && this.isCleaningDue
+  }
+
   get #stepBytes(): number {
     return Math.min(SCAN_BYTES, Math.floor(this.#slackBytes / 4))
   }
@@ -411,6 +423,15 @@ export class QueueStore {
     let freedBytes = stepBytes
     for (const job of jobs) freedBytes -= table.bytesOf(table.slotOf(job)) + COPY_BYTES
     return freedBytes >= this.#stepBytes / 2 || this.#garbageBytes > this.#slackBytes
+  }
+
+  /** A result may lie far behind its job's record, so that copying both costs much more than the trim frees. The other jobs need that room. */
+  #expiresInsteadOfCopy(slot: number): boolean {
+    const { table, changes, finishedBytes } = this.state
+    // The result of a job that this turn has finished may be awaited.
+    if (table.stateOf(slot) !== DONE || changes.jobs.has(table.double(slot, NUMBER))) return false
+    const neededBytes = Math.min(2 * (table.liveBytes - finishedBytes[DONE]), SEGMENT_COPIES_BYTES)
+    return this.room.spareBytes - table.bytesOf(slot) - COPY_BYTES < neededBytes
   }
 
   #decline(): void {
@@ -466,6 +487,11 @@ export class QueueStore {
     const unchanged: number[] = []
     for (const [number, record] of live) {
       const slot = table.slotOf(number)
+      if (this.#expiresInsteadOfCopy(slot)) {
+        state.remove(slot)
+        live.delete(number)
+        continue
+      }
       copiedBytes += table.bytesOf(slot)
       if (copiedBytes > this.#slackBytes / 4 && this.#copies.size > 0) break
       if (!this.room.spend(table.bytesOf(slot) + COPY_BYTES)) break
