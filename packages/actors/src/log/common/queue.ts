@@ -79,8 +79,11 @@ export type Grant = [job: number, tries: number, crashes: number, record: JobRec
 
 /** `release` returns the job without blame. */
 export type OutcomeKind = 'done' | 'failed' | 'retry' | 'postpone' | 'release'
-/** A `culprit` has blocked its thread beyond its time limit. A `suspect` may have, which counts like a crash, but never fails it. */
-export type Blame = 'culprit' | 'suspect'
+/**
+ * A `culprit` has blocked its thread beyond its time limit. A `suspect` may have, which counts like a crash, but never fails it. With `crash`,
+ * its worker closes after an uncaught error.
+ */
+export type Blame = 'culprit' | 'suspect' | 'crash'
 /** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. */
 export type Outcome = [
   job: number,

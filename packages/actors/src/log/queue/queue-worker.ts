@@ -2,7 +2,7 @@ import { backoffMs, invalidOption, randomId, shown, systemErrorCode, type Timer 
 import { inNoContext } from '../../runtime/async-context.js'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
-import { after, setImmediate } from '../../runtime/timers.js'
+import { after, performance, setImmediate } from '../../runtime/timers.js'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import { isOutage } from '../client/outages.js'
 import { awaitEnd } from '../common/giving-up.js'
@@ -21,6 +21,7 @@ import type { FilledWorkOptions, JobHandler } from './queue-options.js'
 import { noteBytes } from './service/queue-format.js'
 import { type Contender, SuspectTurn, TURN_MS_MAX } from './suspect-turn.js'
 import { ThreadWatch } from './thread-watch.js'
+import { onUncaughtError } from './uncaught-errors.js'
 
 /** A report ends with the outcome that reaches this size. */
 const REPORT_BYTES = 4 * 1024 * 1024
@@ -28,6 +29,8 @@ const RETRY_MS_MIN = 20
 const RETRY_MS_MAX = 1000
 /** While a worker closes, a report is given up after so many failures. Its jobs then run again. */
 const CLOSING_FAILURES_MAX = 3
+/** A worker that is closed so soon after an uncaught error has crashed. The application may first report the error, or close its server. */
+const CRASH_CLOSE_MS = 60_000
 /** A request that fails for any other reason is repeated. */
 const FATAL =
   /^(UNKNOWN_TOPIC|TOPIC_MISMATCH|FORBIDDEN|UNAUTHENTICATED|UNKNOWN_MESSAGE|INVALID_ARGUMENT|FORMAT_VERSION|STORE_FENCED)$/
@@ -81,6 +84,9 @@ export class QueueWorker {
   #onEnded: () => void = () => {}
   #warned = ''
   #hasGivenUp = false
+  /** When the thread had its last uncaught error, and when it had the one for which the worker closes. */
+  #uncaughtMs = Number.NEGATIVE_INFINITY
+  #crashedMs = Number.NEGATIVE_INFINITY
 
   /** @internal */
   constructor(
@@ -118,6 +124,7 @@ export class QueueWorker {
         if (this.#runs.get(run.job) !== run) return
         const outcome: Outcome = [run.job, run.sequence, kind, delayMs, note, run.mark]
         if (blame !== undefined) outcome.push(blame)
+        else if (kind === 'release' && run.startedMs <= this.#crashedMs) outcome.push('crash')
         this.#outcomes.push([run, outcome])
         this.#reportSoon()
       },
@@ -167,6 +174,7 @@ export class QueueWorker {
   #drain(): void {
     if (this.#phase !== 'working') return
     this.#phase = 'draining'
+    if (performance.now() - this.#uncaughtMs < CRASH_CLOSE_MS) this.#crashedMs = this.#uncaughtMs
     this.#forgetHandler?.()
     if (this.#runs.size === 0) this.#end()
     else this.#wake()
@@ -204,6 +212,9 @@ export class QueueWorker {
     const ended = new Promise<void>((resolve) => {
       this.#onEnded = resolve
     })
+    const stopListening = onUncaughtError(() => {
+      this.#uncaughtMs = performance.now()
+    })
     keepAlive.hold()
     groups.consumers.add(consumer)
     const watched = { topic, hasJobs: () => this.#runs.size > 0 }
@@ -219,6 +230,7 @@ export class QueueWorker {
       )
     this.#takeJobs().catch((error) => this.#end(error))
     await ended
+    stopListening()
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
     if (!client.isClosed) this.#words.setCalls(wordAt, 0)

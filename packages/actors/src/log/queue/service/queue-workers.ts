@@ -236,7 +236,8 @@ export class QueueWorkers {
       const slot = state.table.slotOf(job)
       const isOwn = mark === undefined || mark === state.table.int(slot, ID_HASH)
       this.#withdrawals.delete(job)
-      if (isOwn && kind === 'release') this.#release(job, blame, nowMs)
+      if (isOwn && kind === 'release' && blame === 'crash') this.#end(worker, job, 'crash', nowMs)
+      else if (isOwn && kind === 'release') this.#release(job, blame, nowMs)
       else state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
     }
   }
