@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import type { JobQueue } from '@walrus-log/actors'
+import { shellWord } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { ingest } from '#cluster/index.js'
 import { watchLog } from '#command/records/watch.js'
@@ -78,7 +79,7 @@ test('an export leaves out a cancelled job that still runs, and names the limits
     'later',
     'left out the finished jobs of queue jobs: 0 done, 0 failed, 1 cancelled',
     expect.stringMatching(/^left out the limits of queue jobs; open the copy with { concurrency: 3, .*keepMax: 7/),
-    "left out 1 recurring or scheduled job of queue jobs; see 'walrus scheduled list jobs', and add them to the copy",
+    `left out 1 recurring or scheduled job of queue jobs; see 'walrus scheduled list jobs --dir ${shellWord(dir)}', and add them to the copy`,
   ])
   expect((await walrus(['scheduled', 'list', 'jobs', '--dir', dir])).stdout).toContain('nightly')
 })

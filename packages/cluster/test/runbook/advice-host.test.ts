@@ -1,73 +1,16 @@
-// The commands that a host's errors and warnings advise. The log is not in the default place, so a command that loses its flags fails.
+// The commands that a host's errors and warnings advise.
 
 import { execSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
-import { type OpenOptions, type TopicOptions, Walrus } from '@walrus-log/actors'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import type { TopicOptions } from '@walrus-log/actors'
+import { expect, test } from 'vitest'
 import { ZERO_UUID } from '#kafka/wire/table.js'
-import { commandFile, walrusIn } from '../../../command/test/support/walrus-command.js'
+import { commandFile } from '../../../command/test/support/walrus-command.js'
 import { listenConsole } from '../../../console/dist/index.js'
-import { until } from '../../../core/test/support/waiting.js'
 import { listening, PartitionClient } from '../../../kafka/test/embedded/fixture.js'
-import { valuesOf } from '../face/hosts.js'
-import { temporaryDirectory } from '../support/temporary.js'
 import { advice } from './advice.js'
-
-const PLACE = '--dir logs --namespace shop'
-const TRIPS = ['first trip', 'second trip', 'third trip']
-
-function createShop() {
-  const cwd = temporaryDirectory()
-  const warnings: string[] = []
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((warning) => void warnings.push(String(warning)))
-  onTestFinished(() => spy.mockRestore())
-  const open = async (options: OpenOptions = {}): Promise<Walrus> => {
-    const log = await Walrus.open(path.join(cwd, 'logs'), { namespace: 'shop', writers: 'inline', ...options })
-    onTestFinished(() => log.close())
-    return log
-  }
-  /** Resolves to the output. */
-  async function run(line: string, code = 0): Promise<string> {
-    const { stdout, stderr, ...result } = await walrusIn(cwd, {}, line.split(' ').slice(1))
-    expect(result.code, `${line}\n${stdout}${stderr}`).toBe(code)
-    return stdout + stderr
-  }
-  return {
-    cwd,
-    open,
-    run,
-    /** Resolves to the warnings, once one of them has this text. */
-    warned: (text: string) => until(() => warnings.join().includes(text)).then(() => warnings.join('\n')),
-    /** Puts each trip into a segment of its own. */
-    async writeTrips(options: TopicOptions = {}): Promise<void> {
-      await using log = await open()
-      const trips = await log.topic('trips', { codec: 'utf8', segmentEntries: 1, ...options })
-      for (const trip of TRIPS) await trips.append(trip, { key: trip })
-    },
-    damage(topic: string, value: string): void {
-      const folder = path.join(cwd, 'logs/shop', topic, '0')
-      const files = fs.readdirSync(folder).map((name) => path.join(folder, name))
-      const file = files.find((each) => each.endsWith('.log') && fs.readFileSync(each).includes(value))!
-      const descriptor = fs.openSync(file, 'r+')
-      fs.writeSync(descriptor, '#', fs.readFileSync(file).indexOf(value))
-      fs.closeSync(descriptor)
-    },
-    /** Runs an advised `verify`, and then the repair that it advises in turn. */
-    async repair(verify: string): Promise<void> {
-      const [, repair] = /'(--repair skip)'/.exec(await run(verify, 1))!
-      const check = verify.replace(` ${repair}`, '')
-      if (check === verify) await run(`${verify} ${repair}`, 1)
-      await run(check)
-    },
-    async expectTrips(kept: string[]): Promise<void> {
-      await using log = await open()
-      const trips = await log.topic('trips')
-      await trips.append('new trip', { key: 'new' })
-      expect(await valuesOf(trips)).toEqual([...kept, 'new trip'])
-    },
-  }
-}
+import { createShop, PLACE, TRIPS } from './shop.js'
 
 test.each<[string, number, (output: string) => string]>([
   ['read trips', 1, (output) => advice('core/segment/segment-reader.ts', 'verify', output)],
@@ -167,9 +110,7 @@ test("the advised command lists the recurring jobs that a queue's export has lef
   await (await log.queue('mails')).add('digest', { id: 'weekly', cron: '0 8 * * 1' })
   await log.close()
   const notes = await shop.run(`walrus read mails --format ndjson ${PLACE}`)
-  expect(await shop.run(`${advice('command/records/export-jobs.ts', 'scheduled list', notes)} ${PLACE}`)).toContain(
-    'weekly',
-  )
+  expect(await shop.run(advice('command/records/export-jobs.ts', 'scheduled list', notes))).toContain('weekly')
 })
 
 test('a queue that lacks a segment runs its other jobs after the advised repair', async () => {

@@ -4,42 +4,12 @@ import fs from 'node:fs'
 import { describe, expect } from 'vitest'
 import { until } from '../nodes/node-processes.js'
 import { advice } from './advice.js'
-import { Nodes, PLAIN, SECURED, serveLine, type Variant } from './cluster.js'
+import { Nodes, PLAIN, SECURED, serveLine } from './cluster.js'
 import { row, section } from './pages.js'
 import { chain, type Site } from './site.js'
+import { append, expectTrips, logged, numbers, SEGMENT, startCluster, TIER, TRIPS } from './small-cluster.js'
 
 const full = section('runbook.md', 'A disk is full')
-
-const TIER: Variant = { name: 'a cluster with a store', hasStore: true, hasSecret: false }
-const SEGMENT = 2
-const TRIPS = 3 * SEGMENT
-const numbers = (from: number, to: number): string =>
-  Array.from({ length: to - from }, (_, at) => `trip-${from + at}\n`).join('')
-
-async function append(nodes: Nodes, from: number, to: number): Promise<void> {
-  for (let at = from; at < to; at++) await nodes.run(`walrus put trips trip-${at}`)
-}
-
-/** Expects the cluster to have these trips, and to take the next one. */
-async function expectTrips(nodes: Nodes, from: number, to: number): Promise<void> {
-  await append(nodes, to, to + 1)
-  expect((await nodes.run('walrus read trips --values')).stdout).toBe(numbers(from, to + 1))
-}
-
-/** Starts nodes with `TRIPS` trips. */
-async function startCluster(site: Site, variant: Variant, ids = [1]): Promise<Nodes> {
-  const nodes = new Nodes(site, variant)
-  if (variant.hasSecret) await site.run('walrus secret create ./secret')
-  await nodes.start(...ids)
-  const flags = `--replicas ${ids.length}${variant.hasStore ? ' --local-retention-bytes 0' : ''}`
-  await nodes.run(`walrus topic create trips --codec utf8 --segment-entries ${SEGMENT} ${flags}`)
-  await append(nodes, 0, TRIPS)
-  await nodes.wait()
-  return nodes
-}
-
-const logged = (nodes: Nodes, text: string): Promise<string> =>
-  until(`a node logs ${text}`, async () => nodes.log().includes(text) && nodes.log())
 
 describe('one node', () => {
   const procedure = chain((site) => startCluster(site, PLAIN))

@@ -6,17 +6,18 @@ import { toUtf8, WalrusError } from '@walrus-log/core'
 import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
+import { type Place, placeFlags } from '../options/hints.js'
 import { counted } from '../output/numbers.js'
 import { type ExportedRecord, JOBS_CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
 
 /** The options of `walrus read` that select records. */
 const SELECTIONS = ['from', 'to', 'partition', 'follow', 'group', 'key', 'grep', 'where'] as const
 
-type ExportOptions = { [Name in (typeof SELECTIONS)[number]]?: unknown } & {
-  format?: string
-  limit?: number
-  redriven?: boolean | undefined
-}
+type ExportOptions = { [Name in (typeof SELECTIONS)[number]]?: unknown } & Place & {
+    format?: string
+    limit?: number
+    redriven?: boolean | undefined
+  }
 
 /** Prints the unfinished jobs that were added before the call, in their order. */
 export async function exportJobs(
@@ -34,7 +35,10 @@ export async function exportJobs(
     )
   const { counts, seen, isFull, settings } = await queue.status({ signal })
   if (isFull)
-    throw new WalrusError('RESOURCE_EXHAUSTED', `queue ${name} has too many jobs for an export; use walrus backup`)
+    throw new WalrusError(
+      'RESOURCE_EXHAUSTED',
+      `queue ${name} has too many jobs for an export; use 'walrus backup TARGET'`,
+    )
   const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
   if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
   let [lost, cancelling, tried] = [0, 0, 0]
@@ -57,7 +61,8 @@ export async function exportJobs(
     stderr.line(
       `left out the failed attempts of ${counted(tried, 'job')} of queue ${name}; they begin again with the first`,
     )
-  for (const note of [...settingsNotes(name, settings), ...(await scheduleNotes(queue, signal))]) stderr.line(note)
+  for (const note of [...settingsNotes(name, settings), ...(await scheduleNotes(queue, options, signal))])
+    stderr.line(note)
   if (lost === 0) return EXIT_OK
   const message = `the export lacks ${lost} of the jobs, whose records are damaged or were moved meanwhile; export again, or run 'walrus verify'`
   throw new WalrusError('SEGMENT_CORRUPT', message)
@@ -72,10 +77,12 @@ function settingsNotes(name: string, { isPaused, ...limits }: QueueSettings): st
 }
 
 /** Recurring jobs are scheduled records, which become jobs only when they are due. */
-async function scheduleNotes({ topic }: JobQueue, signal: AbortSignal): Promise<string[]> {
+async function scheduleNotes({ topic }: JobQueue, place: Place, signal: AbortSignal): Promise<string[]> {
   const { count } = await topic.scheduled({ limit: 0, signal })
   const left = `left out ${counted(count, 'recurring or scheduled job')} of queue ${topic.name}`
-  return count === 0 ? [] : [`${left}; see 'walrus scheduled list ${topic.name}', and add them to the copy`]
+  return count === 0
+    ? []
+    : [`${left}; see 'walrus scheduled list ${topic.name}${placeFlags(place)}', and add them to the copy`]
 }
 
 /** The record that adds the job again. */
