@@ -21,7 +21,6 @@ import { addRestore } from './files/restore.js'
 import { addStore } from './files/store.js'
 import { addVerify } from './files/verify.js'
 import { addDirectoryOptions, addLogOptions, DIRECTORY_OR_URL, refuseCluster } from './log/log-options.js'
-import { assumedUserHint } from './log/log-user.js'
 import { warnOfTier } from './log/tiered-node.js'
 import { addConsole } from './on-call/console.js'
 import { addDeadLetters, addDiscard, addRedrive } from './on-call/dead-letters.js'
@@ -174,11 +173,10 @@ function failed(
   return error instanceof Error ? exitCodeOf(error) : EXIT_FAILED
 }
 
-/** Adds a remedy to the system's error for a directory that cannot be created, or a file that only root may read. */
+/** Adds a remedy to the system's error for a directory that cannot be created. */
 function messageOf(error: NodeJS.ErrnoException): string {
   const remedy = '; choose another directory, or give this process permission to create this one'
-  if (error.syscall === 'mkdir') return error.message + remedy
-  return error.message.includes('permission denied') ? error.message + assumedUserHint() : error.message
+  return error.syscall === 'mkdir' ? error.message + remedy : error.message
 }
 
 function version(): string {

@@ -1,4 +1,4 @@
-// Root, or another user, runs commands on the log of an application. Each needs its own process, because root becomes that user.
+// Root, or another user, runs commands on the log of an application. Each needs its own process, because the owner of new files is set for a whole process.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -68,19 +68,27 @@ describe.runIf(canBeOthers)('under sudo', () => {
     expect((await valuesOf(dir, 'trips')).at(-1)).toBe('alone')
   })
 
-  test("what the log's user cannot read is refused, and reading still works", { tags: 'deep' }, async () => {
+  test("root ingests a file of its own into a log that the log's user cannot reach", async () => {
     const { home, dir } = await createHome()
     const secret = path.join(temporaryDirectory(), 'secret.txt')
-    fs.writeFileSync(secret, 'line\n')
-    expect((await walrusProcess(['ingest', secret, '--dir', dir])).stderr).toContain(`runs as user ${USER}`)
-
+    fs.writeFileSync(secret, 'line\n', { mode: 0o600 })
     fs.chownSync(home, 0, 0)
-    expect(await walrusProcess(['trim', 'trips', '--before', '1', '--dir', dir])).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining('cannot run as that user'),
-    })
-    expect((await walrusProcess(['read', 'trips', '--values', '--dir', dir])).stdout).toBe('first\nsecond\nthird\n')
+    fs.chmodSync(home, 0o700)
+    expect(await walrusProcess(['ingest', secret, '--partitions', '1', '--dir', dir])).toMatchObject({ code: 0 })
+    expect(await valuesOf(dir, 'secret')).toEqual(['line'])
     expect(foreignFilesIn(dir)).toBe('')
+  })
+
+  test('a link in the log does not give away the file that it points to', { tags: 'deep' }, async () => {
+    const { dir } = await createHome()
+    const outside = path.join(temporaryDirectory(), 'outside')
+    for (const link of [fs.symlinkSync, fs.linkSync]) {
+      fs.writeFileSync(outside, '')
+      fs.rmSync(path.join(dir, 'default/LOCK'))
+      link(outside, path.join(dir, 'default/LOCK'))
+      await walrusProcess(['trim', 'trips', '--before', '1', '--dir', dir])
+      expect(fs.statSync(outside).uid).toBe(0)
+    }
   })
 
   test("a colleague's command leaves files that the group can write, or is refused", { tags: 'deep' }, async () => {

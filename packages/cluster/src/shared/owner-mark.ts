@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hasUnreliableLocks, SHARED_FOLDER, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { giveToFileOwner, hasUnreliableLocks, SHARED_FOLDER, systemErrorCode, WalrusError } from '@walrus-log/core'
 
 /** How often an owner checks its files. */
 const CHECK_MS = 1000
@@ -89,6 +89,7 @@ function maybeWrite(file: string, text: string): boolean {
   let descriptor: number | undefined
   try {
     descriptor = fs.openSync(file, fs.constants.O_WRONLY | fs.constants.O_CREAT)
+    giveToFileOwner(file)
     fs.writeSync(descriptor, text, 0)
     fs.ftruncateSync(descriptor, text.length)
     return true

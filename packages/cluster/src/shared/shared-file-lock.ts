@@ -1,5 +1,5 @@
 import fs from 'node:fs'
-import { fileIdOf, systemErrorCode, tryLockFile } from '@walrus-log/core'
+import { fileIdOf, giveToFileOwner, systemErrorCode, tryLockFile } from '@walrus-log/core'
 
 const WHOLE_FILE = { start: 0, length: 0 }
 
@@ -29,6 +29,7 @@ export class SharedFileLock {
     if (file === undefined) return
     try {
       this.#held = { descriptor: fs.openSync(file, fs.constants.O_RDONLY | fs.constants.O_CREAT), id: fileIdOf(file) }
+      giveToFileOwner(file)
       if (!tryLockFile(this.#held.descriptor, WHOLE_FILE)) this.#release()
     } catch {
       this.#release()

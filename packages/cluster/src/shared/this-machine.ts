@@ -22,6 +22,7 @@ import {
   type DirectoryLock,
   fileIdOf,
   freeOwnBytes,
+  giveToFileOwner,
   isSharedWithOlderRelease,
   lockHolder,
   lockTemporaryFile,
@@ -72,6 +73,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
     registered?.release()
     registered = undefined
     fs.mkdirSync(path.join(sameDirectory(), SHARED_FOLDER), { recursive: true })
+    giveToFileOwner(folder)
     // An owner may take the file for a leftover, and hold its lock for a moment.
     while (registered === undefined) registered = lockTemporaryFile(ownFile)
   }

@@ -6,7 +6,7 @@ import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
-import { existingLogDirectory, isUrl, logDirectory } from '../log/log-directory.js'
+import { logDirectory } from '../log/log-directory.js'
 import { actAsLogUser } from '../log/log-user.js'
 import { locationOf, withLog } from '../log/open-log.js'
 import { count, counted } from '../output/numbers.js'
@@ -69,10 +69,8 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
 
 /** The user who made an earlier backup in the target must be able to make the next one. */
 function actAsBackupUser(target: string, options: CommonOptions): void {
-  const isLocal = options.cluster === undefined
-  const earlier = isLocal ? { ...options, dir: target } : { dir: target }
-  if (!existsSync(logDirectory(earlier))) return
-  actAsLogUser(earlier, ...(isLocal && !isUrl(options.dir) ? [existingLogDirectory(options)] : []))
+  const earlier = options.cluster === undefined ? { ...options, dir: target } : { dir: target }
+  if (existsSync(logDirectory(earlier))) actAsLogUser(earlier)
 }
 
 function reportText(target: string, { topics, partitions, records, copied, kept, bytes }: BackupReport): string {

@@ -12,7 +12,7 @@ const IDLE_MS = 10_000
 /** A frozen owner must not hide what the files can show. */
 const JOIN_WAIT_MS = 5000
 
-/** Whether applications have the log open with `shared`, and this process may join them. If so, it now acts as their user. */
+/** Whether applications have the log open with `shared`, and this process may join them. If so, its files now go to their user. */
 export function isShared(options: CommonOptions): boolean {
   if (options.cluster !== undefined || isUrl(options.dir)) return false
   const directory = logDirectory(options)
