@@ -8,6 +8,7 @@ import {
   batchRecordCount,
   checkBatch,
   codecOf,
+  isWalrusError,
   type Region,
   WalrusError,
 } from '@walrus-log/core'
@@ -41,6 +42,14 @@ export function damagedObjectError(key: string, what: string): WalrusError {
   const message = `the object ${key} in the cluster's store ${what}; restore it from the bucket's versions or a copy, or discard its records with 'walrus trim TOPIC --partition N --before OFFSET --cluster HOST:PORT'`
   return new WalrusError('SEGMENT_CORRUPT', message, { file: key })
 }
+
+/** Rethrows an error. If it is a `damagedObjectError`, the message gains the offset at which the damage ends. */
+export const advisingTrim =
+  (before: number) =>
+  (error: unknown): never => {
+    if (isWalrusError(error) && error.message.endsWith("HOST:PORT'")) error.message += `, where OFFSET is ${before}`
+    throw error
+  }
 
 /** The head includes the key, to detect an object stored under the wrong key. */
 export function encodeHead(key: string, head: RecordsHead | PageHead): Uint8Array {

@@ -36,6 +36,7 @@ import { readSlice, surveyTail } from './local-tail.js'
 import { CLAIM_KEY, keyOf, nameOf, type ObjectName, OWNERS_PREFIX, ownerKey, parseKey, TOPICS_PREFIX } from './names.js'
 import { ObjectCache } from './object-cache.js'
 import {
+  advisingTrim,
   damagedObjectError,
   decodeHead,
   encodeHead,
@@ -250,12 +251,12 @@ export class TierTasks {
   async read(stored: TieredPartition, offset: number, bytesMax: number): Promise<TieredBatches> {
     const { partition } = stored
     const object = await this.#objectAt(stored, offset)
-    const head = await this.#cache.head(partition, object)
+    const head = await this.#cache.head(partition, object).catch(advisingTrim(object.next))
     const index = head.blocks.findIndex(({ next }) => next > offset)
     const isSequential = offset === (head.blocks[index - 1]?.next ?? object.first)
     const fetched = this.#cache.block(partition, object, head, index)
     if (isSequential && index + 1 < head.blocks.length) void this.#cache.block(partition, object, head, index + 1)
-    const region = await fetched
+    const region = await fetched.catch(advisingTrim(head.blocks[index].next))
     const endOf = (at: number): number => batchBaseOffset(region, at) + batchRecordCount(region, at)
     let begin = 0
     while (endOf(begin) <= offset) begin += batchLength(region, begin)
@@ -350,6 +351,6 @@ export class TierTasks {
   }
 
   #childrenIn(partition: string): LoadChildren {
-    return (page) => this.#cache.children(partition, page)
+    return (page) => this.#cache.children(partition, page).catch(advisingTrim(page.next))
   }
 }

@@ -75,3 +75,32 @@ test('a fenced log starts no further job, and ends its workers and waits', async
   expect(await ends).toMatchObject([{ reason: { code: 'STORE_FENCED' } }, { reason: { code: 'STORE_FENCED' } }])
   expect(await second.counts()).toMatchObject({ delayed: 1, waiting: 0 })
 })
+
+test('a queue goes on after a trim past a segment whose object is lost', async () => {
+  const { store, objects } = await memoryServer()
+  const directory = temporaryDirectory()
+  const options = { store: { ...store, everyMs: 50 }, durability: 'disk', onEvent() {} } as const
+  const walrus = await openLog(directory, options)
+  await walrus.topic('jobs', { owner: 'queue', codec: 'json', segmentEntries: 10, localRetention: { bytes: 0 } })
+  const queue = await walrus.queue<string, number>('jobs')
+  for (let id = 0; id < 45; id++) await queue.add(`<job ${id}>`.padEnd(120_000), { id: `${id}` })
+  await expect.poll(() => queue.topic.stats().then((stats) => stats.localBytes! < stats.storedBytes / 2)).toBe(true)
+  await expect(queue.topic.trim({ before: 10 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  await walrus.close()
+  for (const [key, bytes] of objects) if (bytes.includes('<job 2>')) objects.delete(key)
+
+  const reopened = await openLog(directory, options)
+  const topic = await reopened.topic('jobs', { owner: 'queue', codec: 'json' })
+  const counts = () => reopened.queue('jobs').then((jobs) => jobs.counts())
+  await expect(counts()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+  // The object may have had parts of several segments.
+  let before = 0
+  do {
+    before += 10
+    await topic.trim({ before })
+  } while ((await counts().catch(() => undefined)) === undefined)
+  const jobs = await reopened.queue<string, number>('jobs')
+  jobs.work(() => 1, { parallel: 5 })
+  for (let id = before; id < 45; id++) expect(await jobs.result(`${id}`)).toBe(1)
+  expect(before).toBeLessThan(45)
+})

@@ -28,6 +28,7 @@ import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
 import { isOwnTopic, topicDeletedError } from '../topics.js'
 import { refusal } from './appends.js'
+import type { ReadApi } from './reads.js'
 
 /** How many times a trim checks whether all replicas have a journal's snapshot, and the interval between checks. */
 const SNAPSHOT_CHECKS = 20
@@ -36,6 +37,7 @@ const SNAPSHOT_CHECK_MS = 25
 export interface TopicAdminApiOptions extends PartDependencies<'catalog' | 'topics' | 'replicas' | 'majority'> {
   hold: WriteHold
   owners: TopicOwners
+  reads: ReadApi
   tier: Tier | undefined
 }
 
@@ -98,7 +100,7 @@ export class TopicAdminApi implements Part {
   async #trim(partition: string, before: number, by: TrimInitiator | undefined): Promise<LogEnds> {
     const { topics, catalog, majority } = this.#options
     await topics.refresh(majority.signal)
-    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(partitionOf(partition).topic, before, by)
+    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(partition, before, by)
     return this.#trimChecked(partition, before, by, await this.#leaderStatus(partition))
   }
 
@@ -173,7 +175,8 @@ export class TopicAdminApi implements Part {
   }
 
   /** `by` is undefined for a client of an earlier version, which does not send its role. */
-  async #requireSafeTrim(topic: string, before: number, by: TrimInitiator | undefined): Promise<void> {
+  async #requireSafeTrim(partition: string, before: number, by: TrimInitiator | undefined): Promise<void> {
+    const { topic } = partitionOf(partition)
     const { catalog, owners } = this.#options
     if (isOwnTopic(topic))
       throw refused(`${topic} is the cluster's own topic, and is trimmed automatically; choose another topic`)
@@ -185,7 +188,21 @@ export class TopicAdminApi implements Part {
     if (mayBeOwner && known !== 'states' && known !== 'queue') return
     const owner = await owners.find(topic)
     if (owner === undefined || (owner === 'journal' && (await owners.hasSnapshotFrom(topic, before)))) return
+    if (owner === 'queue' && (await this.#endsInDamage(partition, before))) return
     throw ownedTopicError(topic, owner, 'this trim')
+  }
+
+  /** Whether the last record that a trim removes cannot be read. A queue waits there, and a lost object cannot be repaired. */
+  async #endsInDamage(partition: string, before: number): Promise<boolean> {
+    const { catalog, reads } = this.#options
+    if (before <= catalog.trimmed(partition)) return false
+    try {
+      await reads.methods.read(partition, before - 1, 1)
+      return false
+    } catch (error) {
+      if (!/^(SEGMENT_CORRUPT|OFFSET_OUT_OF_RANGE)$/.test(systemErrorCode(error))) throw error
+      return systemErrorCode(error) === 'SEGMENT_CORRUPT'
+    }
   }
 
   #offsetOfTime(partition: string, timestampMs: number): Promise<number> {

@@ -210,7 +210,7 @@ test.each(DAMAGES)('a lone replica waits at $damage until it is $remedy', ({ dam
   ),
 )
 
-test('a lone replica waits for a missing object until it is put back', () =>
+test.each(['put back', 'trimmed'])('a queue waits for a missing object until it is %s', (remedy) =>
   queueStory(
     1,
     async (scene) => {
@@ -227,8 +227,14 @@ test('a lone replica waits for a missing object until it is put back', () =>
       await backlog.work(() => restart(scene, world.nodes[0], () => store.bucket.objects.delete(key)))
       await world.pass(FAULT_MS)
       expect(said.mock.calls.join()).toContain('SEGMENT_CORRUPT')
-      store.bucket.objects.set(key, bytes)
+      const before = Number(/where OFFSET is (\d+)/.exec(said.mock.calls.join())![1])
+      const trim = (before: number) => scene.ask(world.nodes[0], (node) => node.trimAs(`${QUEUE}/0`, before, 'user'))
+      await expect(trim(before + 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+      if (remedy === 'put back') store.bucket.objects.set(key, bytes)
+      else backlog.added.splice(0, (await trim(before)).first)
       await backlog.requireProgress()
+      await backlog.requireAdds()
     },
     { hasStore: true, leaseEntriesMax: 1e9 },
-  ))
+  ),
+)

@@ -1,9 +1,10 @@
-import { isWalrusError, WalrusError } from '../../errors.js'
+import { isWalrusError, systemErrorCode, WalrusError } from '../../errors.js'
 import { batchKeptCount, batchLength, batchProducerId, batchRecordOffset } from '../../format/batch.js'
 import { decodeRecords } from '../../format/record.js'
 import { Region } from '../../format/region.js'
 import { READ_CHUNK_BYTES } from '../../limits.js'
 import { isErrorOf } from '../../realms.js'
+import { segmentBases } from '../../segment/segment-name.js'
 import { SegmentReader } from '../../segment/segment-reader.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { producerIdOf } from '../producers/producer-registry.js'
@@ -106,12 +107,35 @@ export function findOwner(fs: FileSystem, directory: string, config: TopicConfig
 export function requireSafeTrim(fs: FileSystem, directory: string, config: TopicConfig, range?: OffsetRange): void {
   const owner = findOwner(fs, directory, config)
   if (owner === undefined) return
+  const partition = new TopicStore(fs, directory).partitionDirectory(config.name, 0)
+  if (owner === 'queue' && range !== undefined && endsInDamage(fs, partition, Math.min(range.from, range.end))) return
   if (owner === 'journal' && range !== undefined) {
-    const partition = new TopicStore(fs, directory).partitionDirectory(config.name, 0)
     const judge: BatchJudge = (region, bytes) => hasSnapshotFrom(range.from, region, bytes)
     if (unlessUnreadable(() => search(fs, partition, range, judge))) return
   }
   throw ownedTopicError(config.name, owner, 'this trim')
+}
+
+/** Whether the last segment that a trim reaches has a record that cannot be read. A queue waits there, and a lost object cannot be repaired. */
+function endsInDamage(fs: FileSystem, directory: string, before: number): boolean {
+  const base = segmentBases(fs.list(directory)).findLast((base) => base < before)
+  if (base === undefined) return false
+  const reader = new SegmentReader(fs, directory)
+  try {
+    let region = Region.allocate(READ_CHUNK_BYTES)
+    for (let from = reader.locate(Math.max(base, loadState(fs, directory).offsetFirst)); from.offset < before; ) {
+      const { bytes, bytesNeeded, gap, next } = reader.fill(from, region, before, true)
+      if (bytesNeeded !== undefined) region = Region.allocate(bytesNeeded)
+      else if (bytes === 0 && gap === undefined) break
+      from = next
+    }
+    return false
+  } catch (error) {
+    if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+    return true
+  } finally {
+    reader.close()
+  }
 }
 
 export interface OffsetRange {
