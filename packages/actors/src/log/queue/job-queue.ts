@@ -392,7 +392,7 @@ function resultError(id: string, sent: SentJob | null): WalrusError {
   if (sent === null)
     return new WalrusError(
       'UNKNOWN_JOB',
-      `${job} was never added, or was cleared or has expired; check keepMs and its id, which for a recurring job is ID@TIME`,
+      `${job} was never added, or was cleared or has expired; check keepMs, keepMax, keepBytesMax and its id, which for a recurring job is ID@TIME`,
     )
   if (sent.state === 'cancelled') return new WalrusError('JOB_CANCELLED', `${job} was cancelled; retry revives it`)
   if (sent.state === 'done')

@@ -23,6 +23,8 @@ import { type Call, QueueWorkers, type Take } from './queue-workers.js'
 
 /** A `result`, and the end of a clear, wait for at most this many checks. */
 const RESULT_TICKS = 5
+/** How many checks the caller of such a `result` has to ask again. */
+const RENEWAL_TICKS = 2
 /** The limit on the unanswered requests that are not a worker's. Waits for results have a lower one, so that they leave room for the others. */
 const CALLS_MAX = 110_000
 const WAITS_MAX = 100_000
@@ -58,6 +60,8 @@ export class QueueService {
   #verdicts: Call<'areNew'>[] = []
   /** The calls of `result` that wait, by job. Under -1, the job may not be indexed yet. */
   readonly #awaited = new Map<number, Call<'result'>[]>()
+  /** By job: how many of its waits have timed out, and are yet to be renewed. Meanwhile no job expires, or they could miss their results. */
+  readonly #renewing = new Map<number, number>()
   /** The last requests of clears. They wait a few checks for the space to be freed, because a command closes the log afterwards. */
   readonly #clears: (Call<'clear'> | Call<'clearCounted'>)[] = []
   #log: QueueLog | undefined
@@ -113,6 +117,10 @@ export class QueueService {
 
   get #mayGrant(): boolean {
     return this.#isGranting && this.#store.room.allowsStarts && !this.#store.isCleaningBehind
+  }
+
+  get #mayExpire(): boolean {
+    return !this.#store.room.isExhausted && this.#renewing.size === 0
   }
 
   #inTurn(action: (nowMs: number) => void): void {
@@ -179,7 +187,7 @@ export class QueueService {
     workers.dropEndedEarly()
     if (!store.hasChanges) for (const call of verdicts.splice(0)) this.#answerVerdict(call)
     const nowMs = this.#port.clock.dateMs()
-    state.advance(nowMs, !room.isExhausted)
+    state.advance(nowMs, this.#mayExpire)
     const answers: [Call, Answering][] = []
     for (const item of inbox) {
       const applied = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
@@ -381,6 +389,7 @@ export class QueueService {
     const { table } = state
     const slot = state.find(hashOfId(request.id))
     const job = slot < 0 ? -1 : table.double(slot, NUMBER)
+    if (request.op === 'result') this.#noteRenewed(job)
     if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE)) {
       const waiting = call as Call<'result'>
       return void (this.#awaited.get(job)?.push(waiting) ?? this.#awaited.set(job, [waiting]))
@@ -443,6 +452,12 @@ export class QueueService {
     }
   }
 
+  #noteRenewed(job: number): void {
+    const count = this.#renewing.get(job) ?? 0
+    if (count > 1) this.#renewing.set(job, count - 1)
+    else this.#renewing.delete(job)
+  }
+
   #counts(): SentCounts {
     const { state, seen } = this.#store
     return { counts: [...state.counts], isPaused: state.settings.isPaused, seen }
@@ -468,8 +483,9 @@ export class QueueService {
     const { clock, tickMs, pollMs } = this.#port
     const { state, room, lookup } = this.#store
     this.#dueAlarm.set(state.dueMs(nowMs))
-    this.#expiryAlarm.set(room.isExhausted ? Number.POSITIVE_INFINITY : state.expiryMs)
-    const isWaiting = this.#awaited.size + this.#clears.length > 0 || (room.isShort && this.#workers.size > 0)
+    this.#expiryAlarm.set(this.#mayExpire ? state.expiryMs : Number.POSITIVE_INFINITY)
+    const waits = this.#awaited.size + this.#renewing.size + this.#clears.length
+    const isWaiting = waits > 0 || (room.isShort && this.#workers.size > 0)
     if (tickMs !== undefined && (isWaiting || lookup.hasCache || this.#workers.needsTicks))
       this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
     if (pollMs !== undefined && this.#workers.size > 0)
@@ -484,7 +500,11 @@ export class QueueService {
     this.#isTurnDue ||= this.#store.room.isShort
     if (this.#clears.length === 0) this.#clearTicks = 0
     else if (++this.#clearTicks >= RESULT_TICKS) this.#endClears()
-    if (++this.#ticks % RESULT_TICKS === 0) this.#endResults()
+    this.#ticks = (this.#ticks + 1) % RESULT_TICKS
+    if (this.#ticks === RENEWAL_TICKS) this.#renewing.clear()
+    if (this.#ticks !== 0) return
+    for (const [job, calls] of this.#awaited) this.#renewing.set(job, calls.length)
+    this.#endResults()
   }
 
   readonly #endAllPolls = (): void => {
