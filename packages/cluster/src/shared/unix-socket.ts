@@ -13,7 +13,12 @@ const SOCKET_PATH_BYTES_MAX = 103
 /** The errors of `bind` on a file system without sockets. */
 const NO_SOCKETS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL', 'ENOSYS', 'EIO']
 
-export const unixSocket: Transport = { listen, connect }
+const XFS = 0x5846_5342
+/** XFS creates a file, also a socket's, only while a few hundred KiB are free. This file has that room for the next owner. */
+const SPARE_FILE = 'spare'
+const SPARE_BYTES = 1024 * 1024
+
+export const unixSocket: Transport = { listen: listenWithSpare, connect }
 
 const hasRoomForSocket = (folder: string): boolean =>
   Buffer.byteLength(path.join(folder, SOCKET_FILE)) <= SOCKET_PATH_BYTES_MAX
@@ -41,6 +46,24 @@ async function connect(folder: string, onread?: net.OnReadOpts): Promise<net.Soc
   } finally {
     void place.release()
   }
+}
+
+async function listenWithSpare(...given: Parameters<Transport['listen']>): Promise<{ stop(): void }> {
+  const [folder] = given
+  const spare = path.join(folder, SPARE_FILE)
+  const server = await listen(...given).catch((error) => {
+    if (systemErrorCode(error) !== 'ENOSPC' || !fs.existsSync(spare)) throw error
+    fs.truncateSync(spare)
+    return listen(...given)
+  })
+  try {
+    if (fs.statfsSync(folder).type !== XFS) return server
+    const bytes = fs.statSync(spare, { throwIfNoEntry: false })?.size ?? 0
+    if (bytes < SPARE_BYTES) fs.appendFileSync(spare, Buffer.alloc(SPARE_BYTES - bytes))
+  } catch {
+    // The next owner tries again.
+  }
+  return server
 }
 
 async function listen(
