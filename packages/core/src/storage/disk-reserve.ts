@@ -29,7 +29,8 @@ let filler: Uint8Array | undefined
 
 /**
  * A file system whose writes are paid from a reserve when the disk is full. It shortens the reserve's file by what one write needs, and repeats
- * that write at once, so other writers have little time to take the space. The file is never synced or read. Used by one thread.
+ * that write at once, so other writers have little time to take the space. The file is never synced or read. Each thread needs its own
+ * instance. If two pay at once, `bytes` may be too high by one write.
  */
 export class DiskReserve implements FileSystem {
   /** Called when a write has found the disk full. */

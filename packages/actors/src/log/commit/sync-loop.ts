@@ -1,11 +1,13 @@
 import path from 'node:path'
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import {
+  DiskReserve,
   type Durability,
   type FileSystem,
   HomeFileSystem,
   internStrings,
   type OpenFile,
+  RESERVE_FILE,
   type RolledSegment,
   SEGMENT_HEADER_BYTES,
   sealUnlessTrimmed,
@@ -354,7 +356,9 @@ export class SyncLoop {
 
   /** Returns false if the disk has no room for the index. */
   #seal({ shared, directory }: WatchedPartition, segment: RolledSegment): boolean {
-    return sealUnlessTrimmed(this.#fs, directory, segment, Date.now(), () => shared.firstOffset)
+    // A trim keeps the segments that lack the producers' state, so a queue on a full disk pays for their seals.
+    const fs = shared.roomBytes === undefined ? this.#fs : new DiskReserve(this.#fs, path.join(directory, RESERVE_FILE))
+    return sealUnlessTrimmed(fs, directory, segment, Date.now(), () => shared.firstOffset)
   }
 
   /** Reports sealed segments to the host once the acknowledged point has passed them, so that the host can apply retention. */
