@@ -28,7 +28,8 @@ export type LogCall = 'open' | 'end' | 'read' | 'append' | 'trim'
 export type LogFault = 'fail' | 'late' | 'crash'
 export type PortOptions = Partial<Pick<QueuePort, 'sooner' | 'jobsMax' | 'pollMs' | 'isGone'>>
 
-export const grantsOf = (reply: TakeReply | null): Grant[] => (reply?.grants ? (unpack(reply.grants) as Grant[]) : [])
+export const grantsOf = (reply: TakeReply | null): Grant[] =>
+  reply?.grants ? (unpack(reply.grants as Uint8Array) as Grant[]) : []
 export const textOf = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString()
 export const outage = (): Error => new WalrusError('ASK_TIMEOUT', 'simulated')
 

@@ -136,8 +136,8 @@ export interface Block {
 }
 
 export interface TakeReply {
-  /** `Grant[]` in msgpack, so that the threads on the way copy one buffer. */
-  grants: Uint8Array | null
+  /** `Grant[]` in msgpack, so that the threads on the way copy one buffer, unless the worker runs in the service's thread. */
+  grants: Uint8Array | Grant[] | null
   lost: number[]
   cancelled: number[]
   /** Whether a suspect could start now. 0.7.0 also sets it while the queue's limits hold them all back. */
@@ -298,6 +298,8 @@ export interface QueuePort {
   openLog(target: ScheduleTarget): Promise<QueueLog>
   /** Whether a worker that held jobs under an earlier service is known to be dead. `process` is what `handle` was given with its requests. */
   isGone(worker: number, process: number): boolean
+  /** Whether the worker runs in the service's thread. Default: none does. */
+  isHere?(worker: number): boolean
   /** The interval of checks. Without it, no worker is ever taken for dead or blocked, and a `result` waits without a limit. */
   readonly tickMs: number | undefined
   /** For how many checks a worker of an earlier service may stay silent. Default: as for any other worker. */

@@ -49,6 +49,11 @@ export class WorkerRelay {
     this.#send = send
   }
 
+  /** The slot of the worker's thread. */
+  clientOf(worker: number): number | undefined {
+    return this.#workers.get(worker)?.request.client
+  }
+
   has(worker: number): boolean {
     return this.#workers.has(worker)
   }

@@ -7,10 +7,13 @@ import { unpack } from '../values/msgpack.js'
 import type { JobInfo } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
 
+const asBuffer = (bytes: Uint8Array): Buffer =>
+  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+
 export function decodeValue(codec: ValueCodec, bytes: Uint8Array | null): unknown {
   if (bytes === null) return null
   // A region costs more than parsing a small input.
-  if (codec.name === 'json') return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
+  if (codec.name === 'json') return JSON.parse(asBuffer(bytes).toString())
   const region = Region.allocate(bytes.length)
   region.put(0, bytes)
   return codec.decode(region, 0, bytes.length)

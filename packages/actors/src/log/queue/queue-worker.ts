@@ -360,7 +360,7 @@ export class QueueWorker {
     for (const job of lost) this.#lose(job)
     if (isFirst) for (const run of this.#runs.values()) if (run.progress !== undefined) this.#noteProgress(run)
     let index = 0
-    for (const grant of grants === null ? [] : (unpack(grants) as Grant[])) {
+    for (const grant of Array.isArray(grants) ? grants : grants === null ? [] : (unpack(grants) as Grant[])) {
       // A handler may have closed the worker.
       if (this.#phase !== 'working' || this.#service.client.isShuttingDown) {
         this.#drain()

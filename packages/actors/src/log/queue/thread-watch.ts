@@ -63,6 +63,7 @@ export class ThreadWatch {
   }
 
   busyWorkerOf(topic: string): WatchedWorker | undefined {
+    if (this.#calls.size === 0) return undefined
     for (const worker of this.workers) if (worker.topic === topic && worker.hasJobs()) return worker
     return undefined
   }

@@ -59,6 +59,7 @@ export class HostQueues {
       tickMs: QUEUE_TICK_MS,
       openLog: (target) => this.#openLog(target),
       isGone: (worker, process) => !(isAlive?.(process) ?? (this.#relay!.has(worker) || isExpected?.(worker))),
+      isHere: (worker) => this.#relay?.clientOf(worker) === host.client.client,
       onFailed: host.onFailed,
       onWarning: (words) => emitWarning({ words, code: 'WALRUS_QUEUE_FULL' }),
     })

@@ -129,6 +129,12 @@ export class JobLookup {
     return this.#get(table, this.#notes, slots) as Promise<JobNote[]>
   }
 
+  /** Returns undefined if the note must be read. */
+  cachedNoteOf(table: JobTable, slot: number): JobNote | undefined {
+    const { offset, found } = this.#notes.of(table, slot)
+    return offset < 0 || found === false ? null : (found as JobNote | undefined)
+  }
+
   /** Whether `onAdmitted` would cache a record. */
   get hasRoom(): boolean {
     return !this.#records.isFull

@@ -209,7 +209,8 @@ export class QueueService {
     const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
     for (const [job, calls] of finished) {
       try {
-        const sent = await views.job(state.table.slotOf(job), false)
+        const slot = state.table.slotOf(job)
+        const sent = views.cachedResult(slot) ?? (await views.job(slot, false))
         for (const call of calls) call.resolve(sent)
       } catch (error) {
         this.#failAtDamage(calls, error)
@@ -328,7 +329,10 @@ export class QueueService {
         const slot = slots[index]
         return [take.granted[index], table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)]
       })
-      if (grants.length > 0) take.reply.grants = new Uint8Array(pack(grants, 'jobs'))
+      if (grants.length > 0)
+        take.reply.grants = this.#port.isHere?.(take.call.request.worker)
+          ? grants
+          : new Uint8Array(pack(grants, 'jobs'))
       if (take === offered) take.call.resolve(take.reply)
     }
   }

@@ -35,6 +35,12 @@ export class QueueViews {
     return slot < 0 ? null : (await this.#jobs([slot], hasRecord))[0]
   }
 
+  /** Like `job` without the record, if that needs no read. */
+  cachedResult(slot: number): SentJob | undefined {
+    const note = slot < 0 ? undefined : this.#lookup.cachedNoteOf(this.#table, slot)
+    return note === undefined ? undefined : this.#describe(slot, null, note)
+  }
+
   async #jobs(slots: readonly number[], hasRecords: boolean): Promise<SentJob[]> {
     const records = hasRecords ? await this.#lookup.recordsOf(this.#table, slots) : []
     const notes = await this.#lookup.notesOf(this.#table, slots)
