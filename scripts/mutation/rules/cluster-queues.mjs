@@ -50,8 +50,8 @@ export const CLUSTER_QUEUE_RULES = [
     'false',
   ]),
   inStorage('small entries', 'an entry copies a limited number of bytes', [
-    'log/queue/service/queue-store',
-    '«this.#copies.size > 0»',
+    'log/queue/service/queue-cleaner',
+    '«this.copies.size > 0»',
     'false',
   ]),
   inRights('no client can append', 'only the service appends entries', [

@@ -6,7 +6,8 @@ const inSeeds = foundIn('@actors/queue/service-simulation', 'queue service, ').b
 const inScript = foundIn('@actors/queue/service', 'queue service, ')
 const inSharedLog = foundIn('shared/simulation/stories', 'queue service, ').bind(undefined, 'jobs return at once')
 
-const [READY, READER, REPLAY, SERVICE, STATE, STORE, WORKERS] = [
+const [CLEANER, READY, READER, REPLAY, SERVICE, STATE, STORE, WORKERS] = [
+  'queue-cleaner',
   'ready-jobs',
   'queue-reader',
   'queue-replay',
@@ -65,13 +66,13 @@ export const QUEUE_SERVICE_RULES = [
   ]),
   inSeeds('invariant 5: a turn reads the new jobs first', [STORE, 'if («this.seen >= end» ||', 'this.seen + 1 >= end']),
   inSeeds('invariant 6: cleaning copies a job that was copied before', [
-    STORE,
+    CLEANER,
     '«row[7] !== undefined» && isAt',
     'false',
   ]),
   inSeeds('invariant 6: a trim waits for a sync', [STORE, 'append(batch, «trims»)', 'false']),
   inScript('does not pass for no result', 'invariant 6: a copy remembers a damaged result', [
-    STORE,
+    CLEANER,
     '?? «LOST_NOTE»',
     'null',
   ]),
@@ -87,8 +88,8 @@ export const QUEUE_SERVICE_RULES = [
     'false',
   ]),
   inScript('lives too briefly', 'a new service trims what earlier ones have cleaned', [
-    STORE,
-    'if («this.#cleanedTo > log.first»)',
+    CLEANER,
+    'if («this.cleanedTo > log.first»)',
     'false',
   ]),
   inScript('a reader keeps a failed job', "a reader checks its guesses against the service's", [

@@ -189,6 +189,7 @@ function refTo(node: GroupNode): ActorRef<RaftPeer> {
     miss: () => undefined,
     compact: (index, data) => node.peer!.raft.compact(index, data),
     status: () => node.peer!.raft.status,
+    fillReserve: () => undefined,
   }
   const ask = Object.fromEntries(
     Object.entries(methods).map(([name, method]) => [name, async (argument: never) => method(argument, argument)]),

@@ -63,9 +63,9 @@ export class QueueClearing {
 
   /** Resolves to undefined if some of those entries cannot be read. */
   async #changedSince(from: number): Promise<Changed | undefined> {
-    const { records, seen, cleanedTo, state } = this.#store
+    const { records, seen, cleaner, state } = this.#store
     const changed = this.#changed?.from === from ? this.#changed : { from, next: from, jobs: new Set<number>() }
-    let isWhole = changed.next >= cleanedTo && changed.next <= seen
+    let isWhole = changed.next >= cleaner.cleanedTo && changed.next <= seen
     const visit = (record: Scanned): void => {
       if (!record.isEntry) return
       for (const [job] of record.entry(false).rows) if (state.table.slotOf(job) >= 0) changed.jobs.add(job)

@@ -116,7 +116,7 @@ export class QueueService {
   }
 
   get #mayGrant(): boolean {
-    return this.#isGranting && this.#store.room.allowsStarts && !this.#store.isCleaningBehind
+    return this.#isGranting && this.#store.room.allowsStarts && !this.#store.cleaner.isBehind
   }
 
   get #mayExpire(): boolean {
@@ -167,7 +167,7 @@ export class QueueService {
     }
     for (const timer of [this.#dueAlarm, this.#expiryAlarm, this.#tickTimer, this.#pollTimer]) timer?.cancel()
     for (const { reject } of this.#open) reject(this.#refusal)
-    await this.#store?.close()
+    await this.#store?.cleaner.close()
     this.#log?.close()
     return failure
   }
@@ -194,7 +194,7 @@ export class QueueService {
       const answering = applied instanceof Promise ? await applied : applied
       if (answering !== undefined) answers.push([item as Call, answering])
     }
-    if (store.isCleaningDue) await store.clean()
+    if (store.cleaner.isDue) await store.cleaner.clean()
     if (this.#mayGrant) workers.grant(nowMs)
     const takes = workers.takeAnswered()
     const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
@@ -223,7 +223,7 @@ export class QueueService {
         this.#failAtDamage([call], error)
       }
     }
-    if (this.#clears.length > 0 && !store.isFreeing) this.#endClears()
+    if (this.#clears.length > 0 && !store.cleaner.isFreeing) this.#endClears()
     this.#setTimers(nowMs)
     this.#warnings.check(store, nowMs)
   }
