@@ -8,6 +8,7 @@ import {
   type Retention,
   removeTrimmed,
   segmentAgeMs,
+  segmentBases,
 } from '@walrus-log/core'
 
 // The reader pool's tasks for retention and trimming. The host handles one partition at a time: `retain` or `trim` chooses the new first
@@ -47,7 +48,9 @@ export function forget(fs: FileSystem, request: ForgetRequest): ForgetReply {
   let openAgeMs: number | undefined
   if (request.step === 'retain') {
     const plan = decideRetention(fs, directory, open, request.retention, request.times)
-    offsetFirst = plan.offsetFirst
+    // If no segment has expired, any records before the first one are missing, and must not pass for trimmed.
+    const hasExpired = plan.offsetFirst > state.offsetFirst && plan.offsetFirst !== segmentBases(fs.list(directory))[0]
+    offsetFirst = hasExpired ? plan.offsetFirst : state.offsetFirst
     dueMs = plan.dueMs
     openAgeMs = segmentAgeMs(fs, directory, open.baseOffset, request.times)
   } else {
