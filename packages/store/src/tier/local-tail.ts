@@ -27,7 +27,7 @@ import {
   type StoredProducer,
   segmentBases,
   segmentFileName,
-  verifyCommand,
+  trimCommand,
   WalrusError,
 } from '@walrus-log/core'
 import { encodeBlock, type RecordsHead, type TierBlock } from './object-format.js'
@@ -155,7 +155,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
     for (let position = reader.locate(from); position.offset < end; ) {
       const fill = reader.fill(position, window, end, true)
       if (fill.gap !== undefined) {
-        const message = `${directory} lacks offsets ${fill.gap.from} to ${fill.gap.to - 1}; run '${verifyCommand(directory, 'partition')}'`
+        const message = `${directory} lacks offsets ${fill.gap.from} to ${fill.gap.to - 1}, which a repair has skipped, so its uploads wait; start a node that has another replica, or else discard all records up to that point, also in the store, with '${trimCommand(directory, fill.gap.to)}'`
         throw new WalrusError('SEGMENT_CORRUPT', message, { offset: fill.gap.from })
       }
       position = fill.next
