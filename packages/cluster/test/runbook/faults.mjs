@@ -13,7 +13,7 @@ const BLOCK_BYTES = 4096
 /** Smaller than a full segment of `trips`, but larger than a stub or a segment whose first write failed. */
 const SEGMENT_BYTES_MIN = 12_000
 
-const { openSync, closeSync, renameSync, unlinkSync, writeSync, writevSync } = fs
+const { openSync, closeSync, renameSync, rmSync, unlinkSync, writeSync, writevSync } = fs
 const site = process.cwd()
 const killAt = process.env['WALRUS_TEST_KILL_AT']
 /** The marker file of each descriptor. @type {Map<number, string>} */
@@ -53,7 +53,7 @@ function free(file) {
   const marker = markerOf(file)
   if (!fs.existsSync(marker)) return
   const bytes = (fs.statSync(file, { throwIfNoEntry: false })?.blocks ?? 0) * 512
-  if (file.endsWith('.log') && bytes >= SEGMENT_BYTES_MIN) fs.rmSync(marker, { force: true })
+  if (file.endsWith('.log') && bytes >= SEGMENT_BYTES_MIN) rmSync(marker, { force: true })
   else changeSpace(marker, bytes)
 }
 
@@ -72,6 +72,11 @@ Object.assign(fs, {
     maybeKill(to)
     free(String(to))
     renameSync(from, to)
+  },
+  rmSync(/** @type {string} */ file, /** @type {fs.RmOptions | undefined} */ options) {
+    if (fs.existsSync(markerOf(file)) && fs.statSync(file, { throwIfNoEntry: false })?.isDirectory())
+      for (const name of fs.readdirSync(file, { recursive: true, encoding: 'utf8' })) free(path.join(file, name))
+    rmSync(file, options)
   },
   unlinkSync(/** @type {string} */ file) {
     free(String(file))
