@@ -25,7 +25,7 @@ const MENTIONED_AFTER = /^ printed/
 /** What a reader would fill in. */
 const BLANKS: Record<string, string> = {
   'HOST:PORT': '127.0.0.1:1',
-  ...{ ID: '1', N: '0', OFFSET: '5', PORT: '9092', POSITION: 'end', URL: 's3://bucket/prefix' },
+  ...{ ID: '1', N: '0', OFFSET: '5', PORT: '9092', POSITION: 'end', STATE: 'done', URL: 's3://bucket/prefix' },
 }
 
 function* advisedCommands(): Generator<[file: string, command: string]> {
