@@ -117,11 +117,15 @@ export class JobLookup {
     return this.#get(table, this.#records, slots) as Promise<(JobRecord | null)[]>
   }
 
-  /** Like `recordsOf`, for jobs that start. Their records leave the cache. */
-  async take(table: JobTable, slots: readonly number[]): Promise<(JobRecord | null)[]> {
-    const records = await this.recordsOf(table, slots)
-    for (const slot of slots) this.#records.drop(table.double(slot, NUMBER))
-    return records
+  /** Like `recordsOf`, for jobs that start. Their records leave the cache. It returns no promise if all are cached, as a new job's is. */
+  take(table: JobTable, slots: readonly number[]): (JobRecord | null)[] | Promise<(JobRecord | null)[]> {
+    const parts = this.#records
+    const wanted = want(table, parts, slots)
+    const finish = (): (JobRecord | null)[] => {
+      for (const { job } of wanted) parts.drop(job)
+      return wanted.map(({ found }) => (found as JobRecord) || null)
+    }
+    return wanted.some(isMissing) ? this.#read(table, parts, wanted).then(finish) : finish()
   }
 
   /** A damaged note is null too. */
@@ -179,11 +183,12 @@ export class JobLookup {
   }
 
   async #get(table: JobTable, parts: Parts, slots: readonly number[]): Promise<(Part | null)[]> {
-    const wanted = slots.map((slot) => parts.of(table, slot))
-    for (const { slot, bytes } of wanted) {
-      parts.inOrderBytes = slot === parts.nextSlot ? parts.inOrderBytes + bytes : 0
-      parts.nextSlot = slot + 1
-    }
+    const wanted = want(table, parts, slots)
+    if (wanted.some(isMissing)) await this.#read(table, parts, wanted)
+    return wanted.map(({ found }) => found || null)
+  }
+
+  async #read(table: JobTable, parts: Parts, wanted: readonly Wanted[]): Promise<void> {
     const { first } = this.#log
     const missing = wanted.filter((one) => isMissing(one) && one.offset >= first)
     if (missing.length > 0) {
@@ -193,7 +198,6 @@ export class JobLookup {
       for (const one of ahead) if (!isMissing(one)) parts.keep(one)
       if (missing.some(isMissing)) await this.#search(table, parts, missing.filter(isMissing))
     }
-    return wanted.map(({ found }) => found || null)
   }
 
   /** Leaves out what has no location, is damaged, or is no longer in a local file. */
@@ -304,6 +308,16 @@ export class JobLookup {
       for (const kind of this.#both) if (row[kind.inRow] != null) note(kind, row[0], keyAt + from, keyAt + to, row)
     })
   }
+}
+
+/** Looks in the cache, and notes whether the jobs are wanted in order. */
+function want(table: JobTable, parts: Parts, slots: readonly number[]): Wanted[] {
+  const wanted = slots.map((slot) => parts.of(table, slot))
+  for (const { slot, bytes } of wanted) {
+    parts.inOrderBytes = slot === parts.nextSlot ? parts.inOrderBytes + bytes : 0
+    parts.nextSlot = slot + 1
+  }
+  return wanted
 }
 
 /** The next jobs in the table. If the order changes, no more has been read in vain than was used. */

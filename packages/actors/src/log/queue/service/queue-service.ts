@@ -319,7 +319,9 @@ export class QueueService {
       const slots = take.granted.map((job) => table.slotOf(job))
       let records: (JobRecord | null)[] = []
       try {
-        records = await lookup.take(table, slots)
+        // Without a pause, an offered job shares a message with its add's acknowledgement.
+        const taken = lookup.take(table, slots)
+        records = taken instanceof Promise ? await taken : taken
       } catch (error) {
         // The worker's next take returns the jobs without blame, so they wait until the damage is repaired.
         this.#failAtDamage([take.call], error)
