@@ -32,6 +32,7 @@ import {
   TEMPORARY_SUFFIX,
 } from '../../segment/segment-name.js'
 import { damagedObject } from '../../segment/stub-file.js'
+import { RESERVE_FILE } from '../../storage/disk-reserve.js'
 import { removeIfExists } from '../../storage/publish-file.js'
 import { loadProducers } from '../producers/producer-file.js'
 import { STATE_FILE, writeState } from '../state-file.js'
@@ -185,11 +186,11 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
 const isTrusted = ({ isSettled = false, mode }: RecoveryOptions): boolean => isSettled && mode === 'strict'
 
 /**
- * Whether the folder has no other file than its state and these. Seals, trims, compression and compaction change entries without removing
- * the marker of a settled partition, but they all need a closed segment, and the newest one is never removed.
+ * Whether the folder has no other file than its state, a queue's reserve and these. Seals, trims, compression and compaction change entries
+ * without removing the marker of a settled partition, but they all need a closed segment, and the newest one is never removed.
  */
 const hasOnly = (names: readonly string[], files: readonly string[]): boolean =>
-  names.every((name) => name === STATE_FILE || files.includes(name))
+  names.every((name) => name === STATE_FILE || name === RESERVE_FILE || files.includes(name))
 
 function beginAt({ fs, directory, isExclusive }: RecoveryOptions, result: RecoveredPartition): void {
   result.offsetFirst = result.offsetNext
