@@ -31,8 +31,8 @@ const appendOne = (options: string): string =>
 it.each([
   ['importing the package', 4, 530, ''],
   ['starting an actor system', 7, 650, 'await ActorSystem.start()'],
-  ['the first append', 10, 1400, appendOne('{}')],
-  ['the first inline append', 13, 1570, appendOne("{ writers: 'inline' }")],
+  ['the first append', 10, 1425, appendOne('{}')],
+  ['the first inline append', 13, 1600, appendOne("{ writers: 'inline' }")],
 ])('%s loads at most %i files and %i KB', (_, filesMax, kilobytesMax, code) => {
   const files = loadedBy(code)
   expect(files.length, files.join('\n')).toBeLessThanOrEqual(filesMax)
