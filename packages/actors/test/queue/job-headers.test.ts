@@ -26,6 +26,13 @@ test("jobs that are made from an occurrence keep their own ids, although they ha
     expect(record.headers).toEqual({ 'walrus-due': headers['walrus-due'] })
 })
 
+test("a queue's own occurrences have their times in their ids", async () => {
+  const queue = await (await openInlineLog()).queue('jobs')
+  await queue.topic.schedule(1, { id: 'tick', everyMs: 100 })
+  await untilPasses(async () => expect((await queue.counts()).waiting).toBeGreaterThan(1))
+  for (const id of idsOf(await queue.list('waiting'))) expect(id).toMatch(/^tick@\d+$/)
+})
+
 test("another topic's redrive header replaces no failed job", async () => {
   const queue = await (await openInlineLog()).queue('jobs')
   const worker = queue.work(() => Promise.reject(new Error('no')))

@@ -163,7 +163,8 @@ export class HostSchedule {
     const { client, pool } = this.#options
     const place = await openTarget(this.#options, target)
     client.requireAccepting()
-    const encoded = { ...place, config: { ...place.config, codec: 'bytes' as const } }
+    // The records were encoded and checked when they were scheduled. A queue's producer would take an occurrence's headers for copies.
+    const encoded = { ...place, config: { ...place.config, codec: 'bytes' as const, owner: undefined } }
     const producer = new Producer<Uint8Array>(client, encoded, { partition, producerId }, (closed) => {
       client.producers.delete(closed)
     })
