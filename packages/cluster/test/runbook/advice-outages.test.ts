@@ -236,11 +236,12 @@ describe('three nodes', () => {
     expect((await site.run(copy, 2)).stderr).toContain('--partial')
     await site.run(`${copy} --partial`)
     const adopt = ofSurvivor(`${twoLost.command('walrus cluster adopt')} --dir copy --namespace node-2`)
-    expect((await site.run(adopt, 2)).stderr).toContain('--partial')
-    await site.run(`${adopt} --partial`)
+    expect((await site.run(`${adopt} --node-id ${survivor}`, 2)).stderr).toContain('needs another id')
+    expect((await site.run(`${adopt} --node-id 4`, 2)).stderr).toContain('--partial')
+    await site.run(`${adopt} --node-id 4 --partial`)
 
     const adopted = new Nodes(site, PLAIN)
-    await adopted.serve(1, serveLine(1).replace('disk1', 'copy'))
+    await adopted.serve(1, serveLine(1).replace('disk1', 'copy').replace('--node-id 1', '--node-id 4'))
     await adopted.run('walrus put trips new')
     expect((await adopted.run('walrus read trips --values')).stdout).toMatch(
       new RegExp(`^trip-0\n.*${value} last\n.*new\n$`, 's'),

@@ -80,6 +80,8 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   const { fs } = machine
   const { dataDir, namespace, node } = options
   const [source, target] = [path.join(dataDir, namespace), path.join(dataDir, `node-${node}`)]
+  if (source === target)
+    throw refused(`${source} is the folder to adopt, so the new node needs another id; choose one with --node-id`)
   if (!isAdopted(fs, target) || isLog(fs, source)) {
     if (fs.exists(target))
       throw refused(
