@@ -16,11 +16,11 @@ for (const fault of Object.keys(FAULTS) as Fault[]) {
 
 test('a partition whose slow jobs overlap moves when they have ended', async () => {
   let story!: Story
-  await onSharedLog(377_025_771, (stage) => {
+  await onSharedLog(62, (stage) => {
     story = new Story(stage)
     return story.tell('a kill')
   })
-  const [slow, held] = [story.jobs[50], story.jobs[57]]
+  const [slow, held] = [story.jobs[30], story.jobs[42]]
   expect(held.partition).toBe(slow.partition)
   expect(held.runs[0].worker).not.toBe(slow.runs[0].worker)
   expect(held.runs[0].startMs - slow.runs[0].endMs!).toBeLessThan(100)
