@@ -251,8 +251,11 @@ export class ProduceApi implements Part {
     // If the read fails, answer without batches. The client then calls `read`, which reports the failure.
     const batches = await this.#data.methods.read(partition, from, bytesMax).catch(() => null)
     this.#followReads--
-    if (batches !== null && batches.next >= ends.next && batches.bytes.length <= bytesMax)
-      return { ...ends, next: batches.next, batches }
+    if (batches !== null && batches.next >= ends.next && batches.bytes.length <= bytesMax) {
+      // The batches' place in this node's files is of no use to a client.
+      const { first, next, bytes } = batches
+      return { ...ends, next, batches: { first, next, bytes } }
+    }
     freeBytes(batches?.bytes)
     return ends
   }

@@ -1,4 +1,4 @@
-import { assert, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
+import { assert, isPromise, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
 import { DueAlarm, type DueClock } from '../../../runtime/due-alarm.js'
 import { closedError } from '../../common/errors.js'
 import {
@@ -191,7 +191,7 @@ export class QueueService {
     const answers: [Call, Answering][] = []
     for (const item of inbox) {
       const applied = typeof item === 'function' ? item(nowMs) : this.#apply(item, nowMs)
-      const answering = applied instanceof Promise ? await applied : applied
+      const answering = isPromise(applied) ? await applied : applied
       if (answering !== undefined) answers.push([item as Call, answering])
     }
     if (store.cleaner.isDue) await store.cleaner.clean()
@@ -321,7 +321,7 @@ export class QueueService {
       try {
         // Without a pause, an offered job shares a message with its add's acknowledgement.
         const taken = lookup.take(table, slots)
-        records = taken instanceof Promise ? await taken : taken
+        records = isPromise(taken) ? await taken : taken
       } catch (error) {
         // The worker's next take returns the jobs without blame, so they wait until the damage is repaired.
         this.#failAtDamage([take.call], error)
