@@ -14,7 +14,9 @@ import { type ListenerOptions, startListener } from '#cluster/text/listener.js'
 import type { TlsServerSettings } from '#cluster/tls.js'
 import { MemoryHandler } from './memory-handler.js'
 
-export const NODE_HELLO: Hello = { ...VERSIONS, node: 1, generation: 1, disk: 'd', cluster: 'c' }
+const IDENTITY: Hello = { ...VERSIONS, node: 1, generation: 1, disk: 'd', cluster: 'c' }
+/** The port adds what it is capable of. */
+export const NODE_HELLO: Hello = { ...IDENTITY, readsPastPolls: true }
 
 /** A node's secret and tokens, without the metadata. */
 export class TestAccess {
@@ -63,7 +65,7 @@ export async function securedPort(machine: NodeMachine, host: string, { binary, 
   const connections = new ClientConnections({
     machine,
     authenticator,
-    hello: () => NODE_HELLO,
+    hello: () => IDENTITY,
     answer(name, _args, caller) {
       calls.push(name)
       if (name === 'never') return new Promise(() => {})
