@@ -119,7 +119,7 @@ export class JobQueue<In = unknown, Out = unknown> {
     const settings = Object.entries(given).filter(([, value]) => value !== undefined)
     const stored = settings.length === 0 ? undefined : await queue.#ask({ op: 'settings' }, { signal })
     if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value)) {
-      // With `isOpening`, a cluster accepts a new queue's settings from whoever may create it.
+      // With `isOpening`, a cluster accepts a new queue's settings from any client that may create it.
       const operation = { op: 'configure', settings: Object.fromEntries(settings), isOpening: true } as const
       await queue.#change(operation, { signal }).catch((cause) => {
         if (given.keepBytesMax === undefined || cause?.field !== 'settings') throw cause
