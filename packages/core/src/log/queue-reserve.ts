@@ -13,7 +13,7 @@ import { loadState } from './state-file.js'
 const STEP_BYTES = 128 * 1024
 /** Enough to copy a whole segment of 8 MiB forward, or the largest record, beside the entries of running jobs. */
 const RESERVE_BYTES_MAX = 24 * 1024 * 1024
-/** Small jobs need a few times their own size for their entries. */
+/** Small jobs need a few times their own size for their entries. An entry needs only its own, to be copied. */
 const RESERVE_PER_BYTE = 4
 /** On a full disk, a segment has this share of the reserve, because a trim leaves the last two. */
 const SEGMENT_SHARE = 1 / 16
@@ -29,7 +29,7 @@ const wholeBytesOf = (logBytes: number): number => Math.min(inSteps(RESERVE_PER_
 export class QueueReserve {
   readonly fs: DiskReserve
   readonly #directory: string
-  /** The partition's size when it was last measured, plus what it has written while the disk had room. */
+  /** The partition's size when it was last measured, plus the jobs and a share of the entries that it has written while the disk had room. */
   #logBytes = 0
   /** The jobs that were admitted since the last write. */
   #stagedBytes = 0
@@ -96,7 +96,7 @@ export class QueueReserve {
   /** Call before an entry is staged. Returns whether it should start a new segment. */
   onEntry(length: number, log: PartitionLog): boolean {
     if (this.#neededBytes === undefined) {
-      this.#logBytes += length
+      this.#logBytes += length / RESERVE_PER_BYTE
       if (this.#fill(this.#wholeBytes)) return false
     }
     return this.#rollsLeft-- > 0 || log.positionWritten > SEGMENT_SHARE * this.#wholeBytes
