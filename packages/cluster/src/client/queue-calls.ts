@@ -100,11 +100,12 @@ export class QueueCalls {
 
   async #awaitResult(request: QueueRequest): Promise<unknown> {
     const timeoutMs = this.#timeoutMs + RESULT_MS
-    const isAmongFew = this.#polls.size <= POLLS_MAX
-    const answer = await this.#poll(request, timeoutMs, 'again', async (leader, { greeting }) =>
-      isAmongFew && greeting.readsPastPolls ? leader.queue(request) : NEEDS_TURN,
-    )
-    if (answer !== NEEDS_TURN) return answer
+    if (this.#polls.size <= POLLS_MAX) {
+      const answer = await this.#poll(request, timeoutMs, 'again', async (leader, { greeting }) =>
+        greeting.readsPastPolls ? leader.queue(request) : NEEDS_TURN,
+      )
+      if (answer !== NEEDS_TURN) return answer
+    }
     if (this.#results < RESULTS_MAX) this.#results++
     else await new Promise<void>((resolve) => this.#turns.add(resolve))
     try {

@@ -123,7 +123,8 @@ export class ReplicatedQueueLog implements QueueLog {
     for (let end: QueueEnd = { next: -1, roomBytes: this.reserve.roomBytes }; this.#watch !== undefined; ) {
       const { offset, wake } = this.#watch
       const isFull = this.reserve.roomBytes !== undefined
-      if (end.next > offset || isFull === (end.roomBytes === undefined)) {
+      const isFullNow = end.roomBytes !== undefined
+      if (end.next > offset || isFullNow !== isFull) {
         this.#watch = undefined
         wake()
       } else {
