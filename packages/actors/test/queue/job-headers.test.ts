@@ -21,9 +21,10 @@ test("jobs that are made from an occurrence keep their own ids, although they ha
   await queue.topic.schedule(1, { key: 'd', headers, afterMs: 0 })
   const ids = ['a', 'b', 'c', ...keyless.map(({ offset }) => `#${offset}`), 'd']
   await untilPasses(async () => expect(idsOf(await queue.list('waiting'))).toEqual(ids))
-  // Without that header, every release derives the same ids.
-  for (const record of await readAll(queue.topic))
-    expect(record.headers).toEqual({ 'walrus-due': headers['walrus-due'] })
+  // Without that header, every release derives the same ids. The occurrence has a trace if this thread has ever traced.
+  const { 'walrus-job': job, ...kept } = headers
+  expect([job, kept['walrus-due']]).toEqual(['monthly', expect.any(Number)])
+  for (const record of await readAll(queue.topic)) expect(record.headers).toEqual(kept)
 })
 
 test("a queue's own occurrences have their times in their ids", async () => {

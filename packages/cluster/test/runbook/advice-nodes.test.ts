@@ -357,7 +357,7 @@ describe('three nodes', () => {
         return (await site.attempt(`walrus backup refused ${folder}`)).stderr.match(/.*has no replica.*/)?.[0]
       })
       await site.run(`walrus backup partial ${folder} --partial`)
-      const partial = await site.run(`walrus cluster adopt ${folder.replace(/disk\d/, 'partial')}`, 2)
+      const partial = await site.run(`walrus cluster adopt ${folder.replace(/disk\d/, 'partial')} --node-id 4`, 2)
       const backUp = advice('core/backup/node-backup.ts', 'backup', lacking, { TARGET: 'whole' })
       expect(advice('core/backup/whole-backup.ts', 'backup', partial.stderr, { TARGET: 'whole' })).toBe(backUp)
       await nodes.run(backUp)
