@@ -169,6 +169,7 @@ export { Slots } from './log/groups/each/slots.js'
 export type { PublishedStats, PublishedWriter } from './log/host/stats/published-stats.js'
 export type { BackupOptions } from './log/maintenance/backup.js'
 export type { JobQueue } from './log/queue/job-queue.js'
+export { NonRetryableError } from './log/queue/non-retryable-error.js'
 export type {
   AddedJob,
   AddOptions,
@@ -177,8 +178,12 @@ export type {
   JobHandler,
   JobInfo,
   JobOptions,
+  JobSchedule,
+  JobsOptions,
   ListJobsOptions,
   QueueOptions,
+  ReplaceOptions,
+  RetryAllOptions,
   WorkOptions,
 } from './log/queue/queue-options.js'
 export type { QueueWorker } from './log/queue/queue-worker.js'

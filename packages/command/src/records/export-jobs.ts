@@ -1,7 +1,7 @@
 // Exports a queue. Its records would not do: they include finished jobs and duplicates, and lack the jobs that were copied into entries.
 
 import type { Codec, JobQueue } from '@walrus-log/actors'
-import type { JobRecord, QueueSettings, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
+import type { JobHeader, JobRecord, QueueSettings, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
 import { toUtf8, WalrusError } from '@walrus-log/core'
 import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
 import type { CommandContext } from '../context.js'
@@ -44,8 +44,8 @@ export async function exportJobs(
   let [lost, cancelling, tried] = [0, 0, 0]
   for await (const page of queue.pages('unfinished', options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
     const earlier = page.filter(({ job }) => job < seen)
-    const jobs = earlier.filter(({ isCancelling }) => !isCancelling)
-    cancelling += earlier.length - jobs.length
+    const jobs = earlier.filter(({ isCancelling, isSuperseded }) => !isCancelling && !isSuperseded)
+    cancelling += earlier.filter(({ isCancelling, isSuperseded }) => isCancelling && !isSuperseded).length
     tried += jobs.filter(({ state, attempts }) => attempts > Number(state === 'running')).length
     const lines = jobs.flatMap((job) =>
       job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),
@@ -87,7 +87,7 @@ async function scheduleNotes({ topic }: JobQueue, place: Place, signal: AbortSig
 
 /** The record that adds the job again. */
 function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, codec: Codec): ExportedRecord {
-  const packedHeaders = withDueTime(sent, stored)
+  const packedHeaders = exportedHeaders(sent, stored)
   return {
     partition: 0,
     offset: sent.job,
@@ -106,13 +106,14 @@ function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, code
   }
 }
 
-/** A retry changes when a job is due, but not its headers. */
-function withDueTime({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
+/** A retry changes when a job is due, but not its headers. With `replace`, a repeated import would run the job again. */
+function exportedHeaders({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
   try {
-    const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, { dueAt?: unknown } | undefined>
-    const dueAt = headers[QUEUE_HEADER]?.dueAt
-    if (dueAt === timeMs || (dueAt === undefined && state !== 'delayed')) return stored
-    return packValue({ ...headers, [QUEUE_HEADER]: { ...headers[QUEUE_HEADER], dueAt: timeMs } }, 'headers')
+    const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, JobHeader | undefined>
+    const { replace, ...header } = headers[QUEUE_HEADER] ?? {}
+    const hasMoved = header.dueAt !== timeMs && (header.dueAt !== undefined || state === 'delayed')
+    if (!hasMoved && replace === undefined) return stored
+    return packValue({ ...headers, [QUEUE_HEADER]: hasMoved ? { ...header, dueAt: timeMs } : header }, 'headers')
   } catch {
     // Headers that cannot be decoded are exported as they are.
     return stored

@@ -29,6 +29,8 @@ const FIELDS: Record<keyof JobHeader, [(value: unknown) => boolean, string]> = {
     (delays) => Array.isArray(delays) && delays.every(isDelay),
     `an array of milliseconds from 0 to ${DELAY_MS_MAX}`,
   ],
+  replace: [(replace) => typeof replace === 'boolean', 'true or false'],
+  overlap: [(overlap) => overlap === 'skip', "'skip'"],
   failed: [Array.isArray, 'omitted'],
 }
 

@@ -18,6 +18,10 @@ export interface JobHeader {
   priority?: number | undefined
   dueAt?: number | undefined
   retryMs?: readonly number[] | undefined
+  /** The record takes its id from the job that has it. 0.7.0 ignores this and `overlap`. */
+  replace?: boolean | undefined
+  /** An occurrence is a duplicate while the previous one is unfinished. */
+  overlap?: 'skip' | undefined
   /** In a dead letter: the job's number, and the sequence of the take in which it has failed. */
   failed?: [job: number, sequence: number] | undefined
 }
@@ -51,6 +55,12 @@ export const INDEXED_JOBS_MAX = 1.05 * JOBS_MAX
 /** The limit on `keepMax`. With it, finished jobs alone never fill the index. */
 export const KEPT_JOBS_MAX = 500_000
 
+/** A worker's hooks, as bits. */
+export const ON_DONE = 1
+export const ON_FAILED = 2
+/** After this time, a worker no longer waits for a call of its hook. */
+export const HOOK_MS_MAX = 30_000
+
 export const fullQueueRemedy = (topic: string): string =>
   `Add workers, lower keepMax, or remove jobs with 'walrus queue clear ${topic} STATE'`
 
@@ -61,10 +71,15 @@ export interface QueueSettings {
   keepMs: number
   keepFailedMs: number
   keepMax: number
+  /** Absent unless it was set. `keepMax` then applies. */
+  keepFailedMax?: number
   /** 0.7.0 lacks it. */
   keepBytesMax: number
   isPaused: boolean
 }
+
+/** Names one outcome of a job, for which a hook is to be called. */
+export type Notice = [job: number, finishedMs: number]
 
 /** A job's result in the topic's codec, or its last error. */
 export type JobNote = Uint8Array | [error: string, stack: string | null] | null
@@ -113,6 +128,17 @@ export interface TakeRequest {
   isBeside?: boolean | undefined
   /** Set by workers that know `TIMED_OUT` and `LAST_CHANCE`, which those of 0.7.0 do not. */
   knowsBlocks?: boolean | undefined
+  /** The hooks for which it takes notices. */
+  hooks?: number | undefined
+}
+
+export interface ReportRequest {
+  worker: number
+  outcomes: Outcome[]
+  progress: [job: number, progress: Uint8Array][]
+  hooks?: number | undefined
+  /** The notices whose hooks have ended. */
+  heard?: Notice[] | undefined
 }
 
 /** A heartbeat. Its optional fields are repeated for as long as they are true, so a lost one does no harm. 0.7.0 ignores them. */
@@ -146,6 +172,8 @@ export interface TakeReply {
   isFirst: boolean
   /** Set by services that know `Blame`, and that do not withdraw a job for ever from workers that are all slow. That of 0.7.0 does neither. */
   knowsBlocks?: boolean | undefined
+  /** Finished jobs for the worker's hooks, which another worker has run, or has not confirmed. */
+  notices?: SentJob[] | undefined
 }
 
 export interface SentJob {
@@ -163,6 +191,27 @@ export interface SentJob {
   isNoteLost: boolean
   /** Whether it still runs, although it was cancelled. 0.7.0 omits it. */
   isCancelling?: boolean
+  /** Set if it still runs, although it was replaced or removed. */
+  isSuperseded?: true
+  /** How long the last attempt of a finished job took, if that is known. */
+  durationMs?: number
+}
+
+/** Failed jobs whose errors are alike. `error` and `id` are those of one. */
+export interface FailureGroup {
+  group: string
+  count: number
+  firstMs: number
+  lastMs: number
+  error: string
+  id: string | null
+}
+
+/** Selects failed jobs. `error` is a part of their error, and `group` is that of a `FailureGroup`. */
+export interface FailureFilter {
+  error?: string | undefined
+  group?: string | undefined
+  tenant?: string | undefined
 }
 
 export interface SentCounts {
@@ -184,6 +233,8 @@ export interface SentStatus extends SentCounts {
   /** When the job that has waited longest became ready. */
   waitingSinceMs: number | null
   oldestRunning: { id: string | null; startedMs: number; worker: number } | null
+  /** The longest duration among the latest done jobs. Omitted by 0.7.0 and by a read-only log. */
+  usualMs?: number | null
   /** `host` and `pid` are null until the worker has reached this service. */
   workers: { id: number; host: string | null; pid: number | null; parallel: number; running: number }[]
 }
@@ -192,7 +243,8 @@ export interface SentStatus extends SentCounts {
 export interface QueueCalls {
   /** Null if the take is out of date. */
   take: [TakeRequest, TakeReply | null]
-  report: [{ worker: number; outcomes: Outcome[]; progress: [job: number, progress: Uint8Array][] }, null]
+  /** Answers the outcomes for which the worker calls its own hooks. Null if it has none, or from 0.7.0. */
+  report: [ReportRequest, Notice[] | null]
   /** Ends the takes up to `sequence`. */
   wake: [{ worker: number; sequence: number }, null]
   /** Waits for as long as the worker has no job. The answer may name a take whose jobs the worker seems not to have started. */
@@ -210,10 +262,27 @@ export interface QueueCalls {
   cancel: [{ id: string }, boolean]
   /** `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. */
   retry: [{ id: string; job: number; timeMs: number }, boolean]
+  /**
+   * Retries the jobs beyond `after` that had failed at a status with this `seen` and `nowMs`, and looks at no more than `limit`. The answer's `after`
+   * is null at the end. 0.7.0 lacks it.
+   */
+  retryAll: [
+    FailureFilter & { before: number; countedMs: number; limit: number; after: number | null },
+    { count: number; after: number | null },
+  ]
+  /** Groups up to `limit` failed jobs beyond `after`. 0.7.0 lacks it. */
+  failures: [
+    { tenant?: string | undefined; limit: number; after: number | null },
+    { groups: FailureGroup[]; after: number | null },
+  ]
+  /** Answers the number of the job with this id, and removes it if that is `job`. So a repeat removes no later job. 0.7.0 lacks it. */
+  remove: [{ id: string; job: number | null }, number | null]
+  /** Records the feature that `replace`, `remove`, `overlap` and `keepFailedMax` need. The host does that, and no service starts. 0.7.0 lacks it. */
+  useRevisions: [object, null]
   counts: [object, SentCounts]
   status: [object, SentStatus]
-  /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. */
-  list: [{ state: ListedState; limit: number; after: number | null }, SentJob[]]
+  /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. 0.7.0 ignores `tenant`. */
+  list: [{ state: ListedState; limit: number; after: number | null; tenant?: string | undefined }, SentJob[]]
   /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
   clear: [{ state: JobState; before: number }, number]
   /** Like `clear`, but only for the jobs that a status with this `seen` and `nowMs` has counted. 0.7.0 lacks it. */
@@ -233,8 +302,8 @@ export type QueueRequest<Op extends QueueOp = QueueOp> = ScheduleTarget & QueueO
 export const isQueuePoll = ({ op }: { op: string }): boolean => op === 'take' || op === 'beat' || op === 'result'
 
 /** The requests whose outcome matters to the application if it is unknown. */
-export const isQueueChange = ({ op }: { op: string }): boolean =>
-  op === 'cancel' || op === 'retry' || op === 'clear' || op === 'clearCounted' || op === 'configure'
+export const isQueueChange = ({ op }: { op: string }): boolean => CHANGES.includes(op)
+const CHANGES = ['cancel', 'retry', 'retryAll', 'remove', 'clear', 'clearCounted', 'configure']
 
 /** Asks the process's relay to keep a worker alive. It is answered when the worker has left. See `WorkerWords` for `wordAt`. */
 export interface AttendRequest extends ScheduleTarget {
@@ -308,7 +377,7 @@ export interface QueuePort {
   readonly pollMs?: number | undefined
   /** Reports a failure of a service, or damage that it has skipped. */
   onFailed(what: string, error: Error): void
-  /** Reports that a queue is about to run out of room, or has. */
+  /** Reports that a queue is about to run out of room, or has, or has dropped something for lack of it. */
   onWarning(message: string): void
   /** Lets simulations lower the thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
   readonly sooner?: ((amount: number) => number) | undefined

@@ -3,6 +3,7 @@ import {
   checkName,
   invalidOption,
   RECORD_BYTES_MAX,
+  SCHEDULE_LISTED_MAX,
   shown,
   systemErrorCode,
   unlessAborted,
@@ -13,6 +14,8 @@ import { readOnlyError } from '../common/errors.js'
 import { signalOf } from '../common/giving-up.js'
 import type { CallOptions, RecordOptions, TopicOptions } from '../common/options.js'
 import {
+  type FailureFilter,
+  type FailureGroup,
   JOB_STATES,
   type JobHeader,
   type JobState,
@@ -28,28 +31,37 @@ import {
 import { queueStatsOf } from '../common/queue-stats.js'
 import type { QueueStats } from '../common/stats.js'
 import type { Topic } from '../topic.js'
+import type { Transaction } from '../transaction/transaction-options.js'
 import { codecOf, preparedBytes, type ValueCodec } from '../values/codec.js'
-import { decodeValue, jobInfoOf, type StoredJob, storedJobOf } from './job-values.js'
+import { decodeValue, jobInfoOf, jobScheduleOf, type StoredJob, storedJobOf } from './job-values.js'
 import { watchWait } from './own-results.js'
 import { QueueClient } from './queue-client.js'
 import {
   type AddedJob,
   type AddOptions,
   checkAddOptions,
+  checkJobOptions,
+  checkJobsOptions,
   checkListedJob,
   checkListOptions,
   checkQueueOptions,
+  checkRetryAllOptions,
   checkState,
   checkWork,
   type JobCounts,
   type JobHandler,
   type JobInfo,
   type JobOptions,
+  type JobSchedule,
+  type JobsOptions,
   type ListJobsOptions,
   type QueueOptions,
+  type ReplaceOptions,
+  type RetryAllOptions,
   type WorkOptions,
 } from './queue-options.js'
 import { QueueWorker } from './queue-worker.js'
+import { jobHeaderOf, headersOf as storedHeadersOf } from './service/queue-format.js'
 import { ID_LENGTH_MAX } from './service/queue-requests.js'
 
 /** Small, because a trim frees only whole segments. */
@@ -58,6 +70,7 @@ const SEGMENT_BYTES = 8 * 1024 * 1024
 const INPUT_BYTES_MAX = RECORD_BYTES_MAX - 8192
 /** Each page of a list takes a pass over the queue's index. */
 const PAGE_JOBS = 2000
+const FAILURE_GROUPS_MAX = 1000
 const NO_OPTIONS: AddOptions = {}
 const CLEARABLE = JOB_STATES.filter((state) => state !== 'running')
 
@@ -76,7 +89,7 @@ const CLEARABLE = JOB_STATES.filter((state) => state !== 'running')
  * ```
  */
 export class JobQueue<In = unknown, Out = unknown> {
-  /** The queue's topic. Each record that is appended to it is a job, and its key is the id. Use it in transactions, and to end a recurring job. */
+  /** The queue's topic. Each record that is appended to it is a job, and its key is the id. */
   readonly topic: Topic<In>
   readonly #service: QueueClient
   readonly #codec: ValueCodec
@@ -119,6 +132,8 @@ export class JobQueue<In = unknown, Out = unknown> {
     const settings = Object.entries(given).filter(([, value]) => value !== undefined)
     const stored = settings.length === 0 ? undefined : await queue.#ask({ op: 'settings' }, { signal })
     if (settings.some(([setting, value]) => stored![setting as keyof QueueSettings] !== value)) {
+      if (given.keepFailedMax !== stored!.keepFailedMax && given.keepFailedMax !== undefined && !isReadOnly)
+        await unlessAborted(signal, queue.#service.useRevisions())
       // With `isOpening`, a cluster accepts a new queue's settings from any client that may create it.
       const operation = { op: 'configure', settings: Object.fromEntries(settings), isOpening: true } as const
       await queue.#change(operation, { signal }).catch((cause) => {
@@ -156,15 +171,23 @@ export class JobQueue<In = unknown, Out = unknown> {
     const checked = options === undefined ? NO_OPTIONS : checkAddOptions(options)
     if (checked.cron !== undefined || checked.everyMs !== undefined) return this.#addRecurring(input, checked)
     if (checked.timeZone !== undefined) throw invalidOption('timeZone', 'omitted without cron', checked.timeZone)
-    const preparing = this.#service.maybePrepareAdd(checked.afterMs !== undefined)
+    if (checked.overlap !== undefined)
+      throw invalidOption('overlap', 'omitted without cron or everyMs', checked.overlap)
+    if (checked.replace) this.#service.client.requireWritable('adding jobs')
+    const preparing = this.#service.maybePrepareAdd(checked.afterMs !== undefined, checked.replace === true)
     if (preparing !== undefined) await unlessAborted(checked.signal, preparing)
+    if (checked.replace) this.#service.requireRevisions()
     return this.#append(input, checked, checked.signal)
   }
 
-  async #append(input: In, job: JobOptions, signal: AbortSignal | undefined): Promise<AddedJob> {
-    const { at, afterMs, id = simulation.uuid() ?? randomUUID() } = job
+  #dueMsOf({ at, afterMs }: JobOptions): number | undefined {
     const dueMs = afterMs === undefined ? at : Date.now() + this.#service.skewMs + afterMs
-    const headers = headersOf(job, dueMs === undefined ? undefined : Math.ceil(Number(dueMs)))
+    return dueMs === undefined ? undefined : Math.ceil(Number(dueMs))
+  }
+
+  async #append(input: In, job: JobOptions & ReplaceOptions, signal: AbortSignal | undefined): Promise<AddedJob> {
+    const { id = newId() } = job
+    const headers = headersOf(job, this.#dueMsOf(job))
     let offset: number
     try {
       offset = (await this.topic.append(input, { key: id, headers, signal })).offset
@@ -181,20 +204,57 @@ export class JobQueue<In = unknown, Out = unknown> {
   async #addRecurring(input: In, options: AddOptions): Promise<AddedJob> {
     const { id, cron, everyMs, timeZone, at, afterMs, signal } = options
     if (id === undefined) throw invalidOption('id', 'a string, because the job recurs', id)
-    const headers = headersOf(options, undefined)
+    if (options.overlap === 'skip') {
+      this.#service.client.requireWritable('adding jobs')
+      await unlessAborted(signal, this.#service.useRevisions())
+    }
+    const headers = headersOf({ ...options, replace: false }, undefined)
     const schedule = { id, cron, everyMs, timeZone, at, afterMs, headers, signal, replace: true }
     return { id, isNew: (await this.topic.schedule(input, schedule)).status === 'created' }
   }
 
   /**
+   * Adds a job if the transaction commits, and returns its id. If that id is taken, the transaction commits without the job. Throws like
+   * `transaction.append`.
+   *
+   * @example
+   * ```js
+   * await walrus.transaction((tx) => {
+   *   tx.append(orders, order)
+   *   mails.addIn(tx, { to: order.email }, { tenant: order.shop, afterMs: 60_000 })
+   * })
+   * ```
+   */
+  addIn(transaction: Transaction, input: In, options: JobOptions = {}): string {
+    if (typeof transaction?.append !== 'function')
+      throw invalidOption('transaction', 'the argument of a function that walrus.transaction calls', transaction)
+    const job = checkJobOptions(options)
+    const { id = newId() } = job
+    transaction.append(this.topic, input, { key: id, headers: headersOf(job, this.#dueMsOf(job)) })
+    return id
+  }
+
+  /** Lists the recurring jobs, up to 10,000, with the one that is due next first. */
+  async schedules(options?: CallOptions): Promise<JobSchedule<In>[]> {
+    const listing = { recurring: true, limit: SCHEDULE_LISTED_MAX, signal: signalOf(options) }
+    return (await this.topic.scheduled(listing)).records.map(jobScheduleOf)
+  }
+
+  /** Ends a recurring job. The jobs that it has added stay. Resolves to false if no schedule has this id. */
+  removeSchedule(id: string, options?: CallOptions): Promise<boolean> {
+    return this.topic.cancelScheduled(id, options)
+  }
+
+  /**
    * Adds the jobs in order, after it has checked them all. It is not atomic: if it rejects for another reason, some may have been added. For
-   * all or none, append them to `topic` in a transaction.
+   * all or none, use `addIn`.
    */
   async addAll(
-    jobs: readonly (JobOptions & {
-      /** The job's input. */
-      input: In
-    })[],
+    jobs: readonly (JobOptions &
+      ReplaceOptions & {
+        /** The job's input. */
+        input: In
+      })[],
     options?: CallOptions,
   ): Promise<AddedJob[]> {
     if (!Array.isArray(jobs)) throw invalidOption('jobs', 'an array such as [{ input }]', jobs)
@@ -206,16 +266,21 @@ export class JobQueue<In = unknown, Out = unknown> {
       if (3 * prepared.length > INPUT_BYTES_MAX && preparedBytes(prepared) > INPUT_BYTES_MAX)
         throw new WalrusError('RECORD_TOO_LARGE', `a job's input may have ${INPUT_BYTES_MAX} bytes; store it elsewhere`)
     }
-    const preparing = this.#service.maybePrepareAdd(checked.some(({ afterMs }) => afterMs !== undefined))
+    const revises = checked.some(({ replace }) => replace)
+    const preparing = this.#service.maybePrepareAdd(
+      checked.some(({ afterMs }) => afterMs !== undefined),
+      revises,
+    )
     if (preparing !== undefined) await unlessAborted(signal, preparing)
+    if (revises) this.#service.requireRevisions()
     return Promise.all(checked.map((job) => this.#append(job.input as In, job, signal)))
   }
 
   /** Starts a worker in this thread. It runs jobs, and keeps the process alive, until it or the log is closed. */
-  work(handle: JobHandler<In, Out>, options: WorkOptions = {}): QueueWorker {
+  work(handle: JobHandler<In, Out>, options: WorkOptions<In, Out> = {}): QueueWorker {
     const { client, access } = this.topic.parts
     client.requireWritable('a worker')
-    const filled = checkWork(handle, options, this.topic.name)
+    const filled = checkWork(handle, options as WorkOptions, this.topic.name)
     return new QueueWorker(this.#service, access.groups, handle as JobHandler<unknown, unknown>, filled)
   }
 
@@ -238,10 +303,23 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /**
    * Cancels a job. If it runs, its signal aborts, and it stays `running` until its handler has ended. Resolves to false if the job is done, has
-   * failed or is unknown. To end a recurring job, use `topic.cancelScheduled`.
+   * failed or is unknown. To end a recurring job, use `removeSchedule`.
    */
   async cancel(id: string, options?: CallOptions): Promise<boolean> {
     return this.#change({ op: 'cancel', id: checkId(id) }, options)
+  }
+
+  /**
+   * Removes a job in any state, and frees its id. Resolves to false if no job with this id is kept. A running job is cancelled, and a new job with
+   * its id starts only after that handler has ended.
+   */
+  async remove(id: string, options?: CallOptions): Promise<boolean> {
+    checkId(id)
+    this.#service.client.requireWritable('changing a queue')
+    await unlessAborted(signalOf(options), this.#service.useRevisions())
+    const job = await this.#change({ op: 'remove', id, job: null }, options)
+    if (job !== null) await this.#change({ op: 'remove', id, job }, options)
+    return job !== null
   }
 
   /** Gives a failed or cancelled job all its attempts again. Resolves to false for any other. */
@@ -249,6 +327,69 @@ export class JobQueue<In = unknown, Out = unknown> {
     const sent = await this.#change({ op: 'get', id: checkId(id) }, options)
     if (sent?.state !== 'failed' && sent?.state !== 'cancelled') return false
     return this.#change({ op: 'retry', id, job: sent.job, timeMs: sent.timeMs }, options)
+  }
+
+  /** Gives the jobs that have failed before the call all their attempts again, the oldest first. Resolves to their number. */
+  async retryAll(options: RetryAllOptions = {}): Promise<number> {
+    const { signal, ...filter } = checkRetryAllOptions(options)
+    const { seen, nowMs = Date.now() } = await this.#change({ op: 'status' }, { signal })
+    return this.retryCounted(filter, seen, nowMs, { signal })
+  }
+
+  /**
+   * Retries only jobs that had failed at an earlier status. `before` and `countedMs` are its `seen` and `nowMs`.
+   *
+   * @internal
+   */
+  async retryCounted(filter: FailureFilter, before: number, countedMs: number, options?: CallOptions): Promise<number> {
+    let total = 0
+    let after: number | null = null
+    do {
+      const request: QueueOperation<'retryAll'> = {
+        ...filter,
+        op: 'retryAll',
+        before,
+        countedMs,
+        limit: PAGE_JOBS,
+        after,
+      }
+      const page: QueueAnswer<'retryAll'> = await this.#change<'retryAll'>(request, options)
+      total += page.count
+      after = page.after
+    } while (after !== null)
+    return total
+  }
+
+  /**
+   * Groups the failed jobs by their errors, with the largest group first. `others` counts those for which there were too many groups.
+   *
+   * @internal
+   */
+  async failures(
+    options: JobsOptions = {},
+  ): Promise<{ groups: FailureGroup[]; others: number; seen: number; nowMs: number }> {
+    const { tenant, signal } = checkJobsOptions(options)
+    const { seen, nowMs = Date.now() } = await this.#ask({ op: 'status' }, { signal })
+    const groups = new Map<string, FailureGroup>()
+    let others = 0
+    let after: number | null = null
+    do {
+      const page: QueueAnswer<'failures'> = await this.#ask(
+        { op: 'failures', tenant, limit: PAGE_JOBS, after },
+        { signal },
+      )
+      for (const part of page.groups) {
+        const known = groups.get(part.group)
+        if (known !== undefined) {
+          known.count += part.count
+          known.firstMs = Math.min(known.firstMs, part.firstMs)
+          known.lastMs = Math.max(known.lastMs, part.lastMs)
+        } else if (groups.size < FAILURE_GROUPS_MAX) groups.set(part.group, part)
+        else others += part.count
+      }
+      after = page.after
+    } while (after !== null)
+    return { groups: [...groups.values()].sort((one, other) => other.count - one.count), others, seen, nowMs }
   }
 
   /** Counts the jobs in each state, including all that were added before the call. */
@@ -262,24 +403,54 @@ export class JobQueue<In = unknown, Out = unknown> {
   /** Lists the jobs in one state. Unfinished jobs begin with the one that was added first, and finished ones with the one that was added last. */
   async list(state: JobState, options: ListJobsOptions = {}): Promise<JobInfo<In, Out>[]> {
     checkState(state)
-    const { limit, signal } = checkListOptions(options)
+    const { limit, ...others } = checkListOptions(options)
     const listed: JobInfo<In, Out>[] = []
-    for await (const sent of this.pages(state, limit, { signal }))
+    for await (const sent of this.pages(state, limit, others))
       for (const job of sent) listed.push(jobInfoOf(this.#codec, job))
     return listed
   }
 
   /**
-   * Yields up to `limit` jobs, as they are stored.
+   * Yields the jobs in one state, in the order of `list`. Each comes at most once, even while the loop retries, replaces or removes them, and none
+   * that was added after the loop began. They are fetched in pages, so a job may have changed since.
+   */
+  async *jobs(state: JobState, options: JobsOptions = {}): AsyncGenerator<JobInfo<In, Out>, void, undefined> {
+    checkState(state)
+    const { tenant, signal } = checkJobsOptions(options)
+    const { seen } = await this.#ask({ op: 'counts' }, { signal })
+    const isFalling = state === 'done' || state === 'failed' || state === 'cancelled'
+    for await (const page of this.pages(state, Number.POSITIVE_INFINITY, {
+      tenant,
+      signal,
+      after: isFalling ? seen : null,
+    }))
+      for (const sent of page) {
+        if (sent.job >= seen) return
+        signal?.throwIfAborted()
+        yield jobInfoOf(this.#codec, sent)
+      }
+  }
+
+  /**
+   * Yields up to `limit` jobs, as they are stored. `after` is the number of the last job of an earlier page.
    *
    * @internal
    */
-  async *pages(state: ListedState, limit: number, options?: CallOptions): AsyncGenerator<SentJob[], void, undefined> {
-    for (let left = limit, after: number | null = null; left > 0; ) {
-      const sent: SentJob[] = await this.#ask({ op: 'list', state, limit: Math.min(left, PAGE_JOBS), after }, options)
+  async *pages(
+    state: ListedState,
+    limit: number,
+    { tenant, signal, after = null }: JobsOptions & { after?: number | null | undefined } = {},
+  ): AsyncGenerator<SentJob[], void, undefined> {
+    const isWanted = ({ record }: SentJob): boolean =>
+      tenant === undefined || jobHeaderOf(storedHeadersOf(record?.[2] ?? null)).tenant === tenant
+    for (let left = limit, pageJobs = Math.min(left, PAGE_JOBS); left > 0; ) {
+      const sent: SentJob[] = await this.#ask({ op: 'list', state, limit: pageJobs, after, tenant }, { signal })
       if (sent.length === 0) return
-      yield sent
-      left -= sent.length
+      // A service of 0.7.0 sends the jobs of all tenants.
+      const wanted = sent.filter(isWanted)
+      if (wanted.length > 0) yield wanted.slice(0, left)
+      left -= wanted.length
+      pageJobs = wanted.length < sent.length ? PAGE_JOBS : Math.min(left, PAGE_JOBS)
       after = sent.at(-1)!.job
     }
   }
@@ -370,13 +541,18 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 }
 
-function headersOf({ tenant, priority, retryMs }: JobOptions, dueAt: number | undefined): RecordOptions['headers'] {
-  if ((tenant ?? priority ?? retryMs ?? dueAt) === undefined) return undefined
+const newId = (): string => simulation.uuid() ?? randomUUID()
+
+function headersOf(options: AddOptions, dueAt: number | undefined): RecordOptions['headers'] {
+  const { tenant, priority, retryMs, replace, overlap } = options
+  if ((tenant ?? priority ?? retryMs ?? dueAt) === undefined && !replace && overlap !== 'skip') return undefined
   const header: JobHeader = {}
   if (tenant !== undefined) header.tenant = tenant
   if (priority !== undefined) header.priority = priority
   if (retryMs !== undefined) header.retryMs = retryMs
   if (dueAt !== undefined) header.dueAt = dueAt
+  if (replace) header.replace = true
+  if (overlap === 'skip') header.overlap = overlap
   return { [QUEUE_HEADER]: header }
 }
 
@@ -392,7 +568,7 @@ function resultError(id: string, sent: SentJob | null): WalrusError {
   if (sent === null)
     return new WalrusError(
       'UNKNOWN_JOB',
-      `${job} was never added, or was cleared or has expired; check keepMs, keepMax, keepBytesMax and its id, which for a recurring job is ID@TIME`,
+      `${job} was never added, or was removed or has expired; check keepMs, keepMax, keepBytesMax and its id, which for a recurring job is ID@TIME`,
     )
   if (sent.state === 'cancelled') return new WalrusError('JOB_CANCELLED', `${job} was cancelled; retry revives it`)
   if (sent.state === 'done')

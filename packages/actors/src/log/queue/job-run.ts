@@ -16,6 +16,7 @@ import {
   PROGRESS_BYTES_MAX,
   QUEUE_HEADER,
   RESULT_BYTES_MAX,
+  type SentJob,
   SUSPECT_CRASHES,
   TIMED_OUT,
 } from '../common/queue.js'
@@ -24,6 +25,7 @@ import { RetryFault, summaryOf } from '../groups/each/each-options.js'
 import type { ValueCodec } from '../values/codec.js'
 import { pack } from '../values/msgpack.js'
 import { decodeValue } from './job-values.js'
+import { NON_RETRYABLE } from './non-retryable-error.js'
 import { checkDelay, type FilledWorkOptions, type JobContext, type JobHandler } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
 import { isDelay } from './service/queue-requests.js'
@@ -232,6 +234,7 @@ export class JobRun implements Watched {
   async #fail(error: unknown): Promise<void> {
     const host = this.#host
     if (this.isAborted || host.isCausedByShutdown(error)) return this.end('release')
+    if (isNonRetryable(error)) return this.#giveUp(error)
     const attempts = this.#grant[1] + 1
     const { retryMs } = jobHeaderOf(this.#headers)
     let delayMs: number | undefined
@@ -274,11 +277,26 @@ export class JobRun implements Watched {
     }
   }
 
+  /** The job after this outcome, for a hook. */
+  describe(state: 'done' | 'failed', note: JobNote, timeMs: number): SentJob {
+    const [job, tries, , record] = this.#grant
+    return { job, state, attempts: tries + 1, timeMs, progress: null, record, note, isNoteLost: false }
+  }
+
   /** Only the first outcome counts. */
   end(kind: OutcomeKind, delayMs = 0, note: JobNote = null, blame?: Blame): void {
     if (this.hasOutcome) return
     this.hasOutcome = true
     this.#host.onOutcome(this, kind, Math.ceil(delayMs), note, blame)
+  }
+}
+
+function isNonRetryable(error: unknown): boolean {
+  try {
+    return NON_RETRYABLE in (error as object)
+  } catch {
+    // A handler can throw anything.
+    return false
   }
 }
 

@@ -2,9 +2,10 @@
 
 import { Region } from '@walrus-log/core'
 import type { SentJob } from '../common/queue.js'
+import type { PendingRecord } from '../schedule/schedule-options.js'
 import type { ValueCodec } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
-import type { JobInfo } from './queue-options.js'
+import type { JobInfo, JobSchedule } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
 
 const asBuffer = (bytes: Uint8Array): Buffer =>
@@ -45,6 +46,8 @@ export interface StoredJob {
   result: Uint8Array | null
   /** Whether its record, its result or its error is damaged. */
   isDamaged: boolean
+  /** How long the last attempt of a finished job took, if that is known. */
+  durationMs: number | undefined
 }
 
 export function storedJobOf(codec: ValueCodec, sent: SentJob, knownId?: string): StoredJob {
@@ -55,6 +58,7 @@ export function storedJobOf(codec: ValueCodec, sent: SentJob, knownId?: string):
     input: record?.[3],
     result: Array.isArray(note) ? null : note,
     isDamaged: record === null || isNoteLost,
+    durationMs: sent.durationMs,
   }
 }
 
@@ -72,4 +76,20 @@ export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `
   if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
   else if (note !== null) info.result = maybeDecode(codec, note) as Out
   return info
+}
+
+export function jobScheduleOf<In>(record: PendingRecord<In>): JobSchedule<In> {
+  const { id, value, dueAt, cron, timeZone, everyMs, isPaused = false } = record
+  const { tenant, priority = 0, overlap = 'allow' } = jobHeaderOf(record.headers ?? {})
+  const times = cron === undefined ? { everyMs } : { cron, timeZone }
+  return {
+    id,
+    input: value as In,
+    dueAt,
+    ...times,
+    overlap,
+    ...(tenant !== undefined && { tenant }),
+    priority,
+    isPaused,
+  }
 }

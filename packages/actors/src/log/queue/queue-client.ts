@@ -43,6 +43,10 @@ export class QueueClient {
   skewMs = 0
   #skewAtMs = Number.NEGATIVE_INFINITY
   #preparing: Promise<void> | undefined
+  /** The call of `useRevisions` that is in flight or has succeeded, and the error of the last one until then. */
+  #revising: Promise<unknown> | undefined
+  #revisionError: unknown
+  #mayRevise = false
   /** The calls of `finished` that are still wanted. */
   #waits = 0
   #hasAbortedWaits = false
@@ -102,18 +106,40 @@ export class QueueClient {
     this.#isFull = counts.reduce((sum, count) => sum + count) >= JOBS_MAX
   }
 
+  /** Call before the first use of what 0.7.0 would mishandle. Rejects with `UNKNOWN_MESSAGE` while a process or node runs that release. */
+  useRevisions(): Promise<unknown> {
+    this.#revising ??= this.ask({ op: 'useRevisions' }).then(
+      () => {
+        this.#mayRevise = true
+      },
+      (error) => {
+        this.#revising = undefined
+        this.#revisionError = error
+        throw error
+      },
+    )
+    return this.#revising
+  }
+
+  /** Call after `maybePrepareAdd` with `revises`. It throws only for the add that needs the feature, and not for those that wait behind it. */
+  requireRevisions(): void {
+    if (!this.#mayRevise) throw this.#revisionError
+  }
+
   /**
-   * Returns a promise if an add must first ask the service whether there is room, or what time it is. The adds that follow wait too, so that
-   * they keep their order. Rejects with `RESOURCE_EXHAUSTED` if the queue is full.
+   * Returns a promise if an add must first ask the service whether there is room, what time it is, or whether it may replace a job. The adds that
+   * follow wait too, so that they keep their order. Rejects with `RESOURCE_EXHAUSTED` if the queue is full.
    */
-  maybePrepareAdd(needsClock: boolean): Promise<void> | undefined {
+  maybePrepareAdd(needsClock: boolean, revises: boolean): Promise<void> | undefined {
+    const asksRevisions = revises && !this.#mayRevise
     const asksClock = needsClock && this.client.isInCluster && Math.abs(Date.now() - this.#skewAtMs) > TRUSTED_MS
-    if (!asksClock && (!this.#isFull || this.#preparing !== undefined)) return this.#preparing
+    if (!asksClock && !asksRevisions && (!this.#isFull || this.#preparing !== undefined)) return this.#preparing
     if (asksClock) this.#skewAtMs = Date.now()
     const preparing = Promise.all([
       this.#preparing,
       asksClock && this.#measureSkew(),
       this.#isFull && this.#requireRoom(),
+      asksRevisions && this.useRevisions().catch(() => {}),
     ])
       .then(() => {})
       .finally(() => {

@@ -5,7 +5,7 @@ import { abortSignal, type CallOptions, type TopicOptions } from '../common/opti
 import { JOB_STATES, type JobState, PRIORITY_MAX, type QueueSettings, REQUEST_JOBS_MAX } from '../common/queue.js'
 import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../common/schedule.js'
 import { checkEach, type RetryPause } from '../groups/each/each-options.js'
-import { DELAY_MS_MAX, isDelay, SETTING_RULES } from './service/queue-requests.js'
+import { DELAY_MS_MAX, ERROR_TEXT_MAX, isDelay, SETTING_RULES } from './service/queue-requests.js'
 
 /** Options of `walrus.queue`. They are stored and hold for all workers. An omitted one keeps its value, and `Infinity` removes a limit. */
 export type QueueOptions = CallOptions & {
@@ -25,6 +25,8 @@ export type QueueOptions = CallOptions & {
   keepFailedMs?: number | undefined
   /** How many jobs of each finished state are kept, up to 500,000. Beyond that, the oldest expire early. Default: 100,000. */
   keepMax?: number | undefined
+  /** Like `keepMax`, for failed jobs. The first that expires early causes a `WALRUS_QUEUE_FULL` warning. Default: `keepMax`. */
+  keepFailedMax?: number | undefined
   /** How many bytes of inputs, results and errors are kept for each finished state. Beyond that, the oldest expire early. Default: no limit. */
   keepBytesMax?: number | undefined
   /**
@@ -37,7 +39,7 @@ export type QueueOptions = CallOptions & {
 
 /** Options of a job. */
 export type JobOptions = {
-  /** Up to 256 characters. While a job with this id is kept, adding another does nothing. Default: a random id. */
+  /** Up to 256 characters. While a job with this id is kept, adding another does nothing, unless it has `replace`. Default: a random id. */
   id?: string | undefined
   /** Up to 256 characters. Tenants take turns. Default: none. */
   tenant?: string | undefined
@@ -51,30 +53,66 @@ export type JobOptions = {
   retryMs?: readonly number[] | undefined
 }
 
+/** The option with which `add` and `addAll` replace a job. */
+export type ReplaceOptions = {
+  /**
+   * Replaces the job with this `id`, in any state, with a new one that has only the given options. If that job is running, it is not aborted, but
+   * gets no further attempt, and the new one starts after it. Default: false.
+   */
+  replace?: boolean | undefined
+}
+
 /** Options of `queue.add`. */
 export type AddOptions = JobOptions &
+  ReplaceOptions &
   CallOptions & {
     /**
      * Adds a job at each time of this cron expression, as `topic.schedule` does. The `id` is then required, and names the schedule, which a
-     * later `add` replaces and `queue.topic.cancelScheduled` ends. Each job's id is `id@time`. Default: no repetition.
+     * later `add` replaces and `removeSchedule` ends. Each job's id is `id@time`. Default: no repetition.
      */
     cron?: string | undefined
     /** Like `cron`, for a period in milliseconds. Default: no repetition. */
     everyMs?: number | undefined
     /** The time zone of `cron`. Default: UTC. */
     timeZone?: string | undefined
+    /** With `'skip'`, a schedule adds no job while its previous one is unfinished. Default: `'allow'`. */
+    overlap?: 'allow' | 'skip' | undefined
   }
+
+/** A recurring job, as `queue.schedules` shows it. */
+export interface JobSchedule<In = unknown> {
+  /** The id that was given to `add`. */
+  id: string
+  /** The input of its jobs. */
+  input: In
+  /** When the next job is due, in milliseconds since 1970. */
+  dueAt: number
+  /** Its cron expression, if it has one. */
+  cron?: string | undefined
+  /** The time zone of `cron`. */
+  timeZone?: string | undefined
+  /** Its period in milliseconds, if it has one. */
+  everyMs?: number | undefined
+  /** Whether it adds a job while its previous one is unfinished. */
+  overlap: 'allow' | 'skip'
+  /** The tenant of its jobs, if they have one. */
+  tenant?: string | undefined
+  /** The priority of its jobs. */
+  priority: number
+  /** Whether it is paused. */
+  isPaused: boolean
+}
 
 /** The result of `queue.add`. */
 export interface AddedJob {
   /** The job's id. */
   id: string
-  /** False if the id was taken, so that nothing was added. Undefined if that could not be learned, as in an outage right after the append. */
+  /** False if the id was taken, so that nothing was added; a job that replaces another is new. Undefined if that could not be learned, as in an outage right after the append. */
   isNew: boolean | undefined
 }
 
 /** Options of `queue.work`. */
-export type WorkOptions = {
+export type WorkOptions<In = unknown, Out = unknown> = {
   /** The maximum number of jobs that this worker runs at once, up to 10,000. Default: 1. */
   parallel?: number | undefined
   /**
@@ -89,6 +127,13 @@ export type WorkOptions = {
   timeoutMs?: number | undefined
   /** A topic that also gets each failed job, as a dead letter. Redriving the letter replaces the failed job. Default: none. */
   deadLetters?: string | undefined
+  /**
+   * Called for each job that has failed for good, once that is stored, in one worker that has this hook. A crash may repeat the call. If it throws,
+   * or takes over 30 s, the worker warns and goes on. Default: none.
+   */
+  onFailed?: ((job: JobInfo<In, Out> & { error: string }) => unknown) | undefined
+  /** Like `onFailed`, for each job that is done. Default: none. */
+  onDone?: ((job: JobInfo<In, Out> & { result: Out }) => unknown) | undefined
 }
 
 /** The second argument of a job's handler. */
@@ -162,8 +207,20 @@ export interface JobCounts {
   isPaused: boolean
 }
 
+/** Options of `queue.jobs`. */
+export type JobsOptions = CallOptions & {
+  /** Only the jobs of this tenant. Default: all. */
+  tenant?: string | undefined
+}
+
+/** Options of `queue.retryAll`. */
+export type RetryAllOptions = JobsOptions & {
+  /** Only the jobs whose `error` contains this text. Case matters. Default: all. */
+  error?: string | undefined
+}
+
 /** Options of `queue.list`. */
-export type ListJobsOptions = CallOptions & {
+export type ListJobsOptions = JobsOptions & {
   /** The maximum number of jobs, up to 10,000. Default: 100. */
   limit?: number | undefined
 }
@@ -186,6 +243,7 @@ const queueOptions = z.later(() =>
     keepMs: setting('keepMs'),
     keepFailedMs: setting('keepFailedMs'),
     keepMax: setting('keepMax'),
+    keepFailedMax: setting('keepFailedMax'),
     keepBytesMax: setting('keepBytesMax'),
     mustExist: passed<boolean>(),
     signal: z.optional(abortSignal()),
@@ -214,6 +272,8 @@ const jobFields = () => ({
 const addOptions = z.later(() =>
   z.optionsOf<AddOptions>()({
     ...jobFields(),
+    replace: z.optional(z.boolean()),
+    overlap: z.optional(z.enum(['allow', 'skip'])),
     cron: passed<string>(),
     everyMs: passed<number>(),
     timeZone: passed<string>(),
@@ -221,12 +281,20 @@ const addOptions = z.later(() =>
   }),
 )
 
+const jobOptions = z.later(() => z.optionsOf<JobOptions>()(jobFields()))
+
+type ListedJob = JobOptions & ReplaceOptions & { input: unknown }
+
 const listedJob = z.later(() =>
-  z.optionsOf<JobOptions & { input: unknown }>()({
+  z.optionsOf<ListedJob>()({
     ...jobFields(),
+    replace: z.optional(z.boolean()),
     input: z.known<unknown>((input) => input !== undefined, 'given for each job, as in [{ input }]'),
   }),
 )
+
+type Hook = (job: JobInfo) => unknown
+const hook = () => z.optional(z.known<Hook>((given) => typeof given === 'function', 'a function'))
 
 const workOptions = z.later(() =>
   z.optionsOf<WorkOptions>()({
@@ -239,25 +307,44 @@ const workOptions = z.later(() =>
       ),
     ),
     deadLetters: passed<string>(),
+    onFailed: hook(),
+    onDone: hook(),
   }),
 )
+
+const jobsFields = () => ({ tenant: name(), signal: z.optional(abortSignal()) })
+const jobsOptions = z.later(() => z.optionsOf<JobsOptions>()(jobsFields()))
 
 const listOptions = z.later(() =>
-  z.optionsOf<ListJobsOptions>()({
-    limit: z._default(z.whole(1, REQUEST_JOBS_MAX), 100),
-    signal: z.optional(abortSignal()),
+  z.optionsOf<ListJobsOptions>()({ ...jobsFields(), limit: z._default(z.whole(1, REQUEST_JOBS_MAX), 100) }),
+)
+
+const retryAllOptions = z.later(() =>
+  z.optionsOf<RetryAllOptions>()({
+    ...jobsFields(),
+    error: z.optional(
+      z.known<string>(
+        (text) => typeof text === 'string' && text.length > 0 && text.length <= ERROR_TEXT_MAX && text.isWellFormed(),
+        `a string of 1 to ${ERROR_TEXT_MAX} characters`,
+      ),
+    ),
   }),
 )
 
-function withOneStart<Options extends JobOptions>(options: Options): Options {
+function consistent<Options extends JobOptions & ReplaceOptions>(options: Options): Options {
+  if (options.replace && options.id === undefined)
+    throw invalidOption('id', 'a string, because replace is given', undefined)
   if (options.at === undefined || options.afterMs === undefined) return options
   throw invalidOption('afterMs', 'omitted, because at is given', options.afterMs)
 }
 
 export const checkQueueOptions = (options: QueueOptions): QueueOptions => checkOptions(queueOptions(), options)
-export const checkAddOptions = (options: AddOptions): AddOptions => withOneStart(checkOptions(addOptions(), options))
-export const checkListedJob = (job: unknown): JobOptions & { input: unknown } =>
-  withOneStart(checkOptions(listedJob(), job))
+export const checkAddOptions = (options: AddOptions): AddOptions => consistent(checkOptions(addOptions(), options))
+export const checkJobOptions = (options: JobOptions): JobOptions => consistent(checkOptions(jobOptions(), options))
+export const checkListedJob = (job: unknown): ListedJob => consistent(checkOptions(listedJob(), job))
+export const checkJobsOptions = (options: JobsOptions): JobsOptions => checkOptions(jobsOptions(), options)
+export const checkRetryAllOptions = (options: RetryAllOptions): RetryAllOptions =>
+  checkOptions(retryAllOptions(), options)
 export const checkListOptions = (options: ListJobsOptions): z.Filled<typeof listOptions> =>
   checkOptions(listOptions(), options)
 
@@ -273,11 +360,13 @@ export interface FilledWorkOptions extends Pick<WorkOptions, 'timeoutMs' | 'dead
   parallel: number
   /** See `FilledEachOptions`. */
   pauseMs: RetryPause
+  onFailed: Hook | undefined
+  onDone: Hook | undefined
 }
 
 export function checkWork(handle: unknown, options: WorkOptions, topic: string): FilledWorkOptions {
   if (typeof handle !== 'function') throw invalidOption('handle', 'a function', handle)
-  const { parallel = 1, timeoutMs, ...others } = checkOptions(workOptions(), options)
+  const { parallel = 1, timeoutMs, onFailed, onDone, ...others } = checkOptions(workOptions(), options)
   const { pauseMs, deadLetters } = checkEach(handle, others, topic)
-  return { parallel, timeoutMs, pauseMs, deadLetters }
+  return { parallel, timeoutMs, pauseMs, deadLetters, onFailed, onDone }
 }

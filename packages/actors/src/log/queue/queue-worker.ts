@@ -6,7 +6,14 @@ import { after, performance, setImmediate } from '../../runtime/timers.js'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import { isOutage } from '../client/outages.js'
 import { awaitEnd } from '../common/giving-up.js'
-import { type Grant, type Outcome, REQUEST_JOBS_MAX, type TakeReply } from '../common/queue.js'
+import {
+  type Grant,
+  type Notice,
+  type Outcome,
+  type QueueOperation,
+  REQUEST_JOBS_MAX,
+  type TakeReply,
+} from '../common/queue.js'
 import { WorkerWords } from '../common/worker-words.js'
 import { DeadLetters } from '../groups/dead-letters.js'
 import { type StopOptions, stopDeadlineOf, summaryOf } from '../groups/each/each-options.js'
@@ -14,6 +21,7 @@ import { type GroupClient, memberIdentity, type OpenConsumer } from '../groups/g
 import { noteHandler } from '../groups/running-handlers.js'
 import { codecOf } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
+import { JobHooks } from './job-hooks.js'
 import { JobRun, type RunHost } from './job-run.js'
 import { namedForJobs } from './own-results.js'
 import type { QueueClient } from './queue-client.js'
@@ -58,6 +66,7 @@ export class QueueWorker {
   readonly #turn: SuspectTurn
   readonly #contender: Contender
   readonly #call: (run: JobRun) => Promise<void>
+  readonly #hooks: JobHooks | undefined
   readonly #forgetHandler: (() => void) | undefined
   /** The jobs whose outcomes are not acknowledged yet. */
   readonly #runs = new Map<number, JobRun>()
@@ -80,6 +89,7 @@ export class QueueWorker {
   #isReporting = false
   /** A draining worker takes no further job. */
   #phase: 'working' | 'draining' | 'ended' = 'working'
+  #isPastDeadline = false
   #failure: unknown
   #onEnded: () => void = () => {}
   #warned = ''
@@ -129,6 +139,8 @@ export class QueueWorker {
         this.#reportSoon()
       },
     }
+    if (options.onDone !== undefined || options.onFailed !== undefined)
+      this.#hooks = new JobHooks(this.#host, () => this.#reportSoon())
     this.#call = namedForJobs(place.config.name, async (run: JobRun) => {
       await run.call()
       this.#onReturned(run)
@@ -152,8 +164,8 @@ export class QueueWorker {
   }
 
   /**
-   * Stops taking jobs, and resolves when the running ones have finished. At `deadlineMs`, which defaults to 0, they are aborted and go to other
-   * workers; that costs them no attempt. Rejects like `closed`.
+   * Stops taking jobs, and resolves when the running ones and their hooks have finished. At `deadlineMs`, which defaults to 0, they are aborted
+   * and go to other workers; that costs them no attempt. Rejects like `closed`.
    */
   async close(options?: StopOptions): Promise<void> {
     const deadlineMs = stopDeadlineOf(options) ?? 0
@@ -176,11 +188,13 @@ export class QueueWorker {
     this.#phase = 'draining'
     if (performance.now() - this.#uncaughtMs < CRASH_CLOSE_MS) this.#crashedMs = this.#uncaughtMs
     this.#forgetHandler?.()
-    if (this.#runs.size === 0) this.#end()
-    else this.#wake()
+    this.#maybeEndDraining()
+    if (this.#phase === 'draining') this.#wake()
   }
 
   #releaseAll(): void {
+    this.#isPastDeadline = true
+    this.#maybeEndDraining()
     for (const run of [...this.#runs.values()]) {
       if (run.hasOutcome) continue
       run.end('release')
@@ -231,6 +245,7 @@ export class QueueWorker {
     this.#takeJobs().catch((error) => this.#end(error))
     await ended
     stopListening()
+    this.#hooks?.close()
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
     if (!client.isClosed) this.#words.setCalls(wordAt, 0)
@@ -264,19 +279,21 @@ export class QueueWorker {
       let reply: TakeReply | null
       this.#wanted = wanted
       this.#isBeside = turn.isBeside(contender)
+      const take: QueueOperation<'take'> = {
+        op: 'take',
+        worker: this.#id,
+        sequence,
+        parallel,
+        running,
+        ending,
+        knowsSuspects: this.#hasSuspects,
+        takesSuspect: wanted === 'suspect',
+        isBeside: this.#isBeside,
+        knowsBlocks: true,
+      }
+      if (this.#hooks !== undefined && this.#phase === 'working') take.hooks = this.#hooks.bits
       try {
-        reply = await this.#service.ask({
-          op: 'take',
-          worker: this.#id,
-          sequence,
-          parallel,
-          running,
-          ending,
-          knowsSuspects: this.#hasSuspects,
-          takesSuspect: wanted === 'suspect',
-          isBeside: this.#isBeside,
-          knowsBlocks: true,
-        })
+        reply = await this.#service.ask<'take'>(take)
         failures = 0
       } catch (error) {
         // Pass the turn on. If there are still suspects, the next reply comes at once and says so.
@@ -290,6 +307,7 @@ export class QueueWorker {
       // The words are no longer this worker's.
       if ((this.#phase as string) === 'ended' || this.#service.client.isClosed) return this.#end()
       const isWithdrawn: boolean = reply !== null && !this.#receive(reply, sequence, isExposed)
+      if (reply?.notices) for (const sent of reply.notices) this.#hooks?.call(sent, false)
       // A service of 0.7.0 would withdraw every take of a thread that is always slow.
       isExposed = !isWithdrawn || this.#host.knowsBlocks
       if (this.#suspect !== undefined) continue
@@ -337,7 +355,7 @@ export class QueueWorker {
 
   /** Otherwise a handler with a typo would fail every job in silence. */
   #maybeWarnOfFailure(id: string, error: unknown): void {
-    if (this.#hasGivenUp) return
+    if (this.#hasGivenUp || this.#host.options.onFailed !== undefined) return
     this.#hasGivenUp = true
     const words = `job ${shown(id)} of queue ${this.#host.topic} has failed with ${summaryOf(error)}; this worker reports no further failures, so see them with list('failed') or 'walrus queue jobs ${this.#host.topic} failed'`
     emitWarning({ words, code: 'WALRUS_JOB_FAILED' })
@@ -442,7 +460,9 @@ export class QueueWorker {
   }
 
   #maybeEndDraining(): void {
-    if (this.#phase === 'draining' && this.#runs.size === 0) this.#end()
+    if (this.#phase !== 'draining' || this.#runs.size > 0) return
+    // A hook's call is repeated unless its end has been reported.
+    if (this.#hooks === undefined || (!this.#isReporting && (this.#isPastDeadline || !this.#hooks.isBusy))) this.#end()
   }
 
   #noteProgress(run: JobRun): void {
@@ -451,7 +471,7 @@ export class QueueWorker {
   }
 
   #reportSoon(): void {
-    if (this.#isReporting) return
+    if (this.#isReporting || this.#phase === 'ended') return
     this.#isReporting = true
     inNoContext(() => setImmediate(() => void this.#report().catch((error) => this.#end(error))))
   }
@@ -463,14 +483,19 @@ export class QueueWorker {
     const outcomes = sent.map(([, outcome]) => outcome)
     const progress = [...this.#progressed].map((run): [number, Uint8Array] => [run.job, run.progress!])
     this.#progressed.clear()
+    const report: QueueOperation<'report'> = { op: 'report', worker: this.#id, outcomes, progress }
+    const hooks = this.#hooks
+    if (hooks !== undefined)
+      Object.assign(report, { hooks: hooks.bits, heard: hooks.heard.splice(0, REQUEST_JOBS_MAX) })
     for (let failures = 0; this.#phase !== 'ended'; failures++) {
       try {
-        await this.#service.ask({ op: 'report', worker: this.#id, outcomes, progress })
+        const notices = await this.#service.ask<'report'>({ ...report })
+        if (hooks !== undefined && (this.#phase as string) !== 'ended') callOwnHooks(hooks, sent, notices)
         break
       } catch (error) {
         const isHopeless = failures >= CLOSING_FAILURES_MAX || isOutage(this.#service.client, error)
         const isDrained = this.#phase === 'draining' && [...this.#runs.values()].every((run) => run.hasOutcome)
-        if (isDrained && isHopeless) throw error
+        if (isDrained && isHopeless) return this.#end(this.#runs.size > 0 ? error : undefined)
         await this.#pauseAfter(error, failures)
       }
     }
@@ -478,9 +503,9 @@ export class QueueWorker {
       if (this.#runs.get(run.job) === run) this.#runs.delete(run.job)
       this.#maybeEndTurn(run)
     }
-    this.#maybeEndDraining()
     this.#isReporting = false
-    if (this.#phase !== 'ended' && this.#outcomes.length + this.#progressed.size > 0) this.#reportSoon()
+    if (this.#outcomes.length + this.#progressed.size + (hooks?.heard.length ?? 0) > 0) this.#reportSoon()
+    this.#maybeEndDraining()
   }
 
   /** Once the log is closing, any error may be. While only this worker closes, its handler may use what the application has closed. */
@@ -502,5 +527,15 @@ export class QueueWorker {
       throw error
     })
     return this.#letters
+  }
+}
+
+/** A service of 0.7.0 keeps no notices, and answers null. Each worker then calls its hooks for its own outcomes, unless they may have been dropped. */
+function callOwnHooks(hooks: JobHooks, sent: [JobRun, Outcome][], notices: Notice[] | null): void {
+  const times = notices && new Map(notices)
+  for (const [run, [job, , kind, , note]] of sent) {
+    const timeMs = times === null ? (run.isAborted ? undefined : Date.now()) : times.get(job)
+    if (timeMs !== undefined && (kind === 'done' || kind === 'failed'))
+      hooks.call(run.describe(kind, note, timeMs), true)
   }
 }

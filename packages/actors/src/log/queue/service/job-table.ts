@@ -32,6 +32,12 @@ export const TRIES = 14
 const FLAGS = 15
 /** In the state's byte of a waiting job that has come due. It is stored as delayed, so that a replay can tell its place from its time. */
 const CAME_DUE = 0x80
+/**
+ * A done or failed job has no crashes, so that byte describes its *notice*. It is 0 unless a hook has yet to confirm the outcome, and otherwise one
+ * more than the takes that were given the notice. With `HIDDEN`, the job is kept only for that.
+ */
+export const NOTICE_BITS = 0x0f
+export const HIDDEN = 0x10
 /** The neighbours in a `JobList`, or -1. They are not stored. */
 const PREVIOUS = 16
 const NEXT = 17
@@ -68,6 +74,9 @@ export interface NewJob {
   dueMs: number | undefined
   bytes: number
   isRedriven: boolean
+  replaces?: boolean | undefined
+  /** The id of its schedule, if that skips overlapping occurrences. */
+  schedule?: string | undefined
   /** See `JobHeader`. */
   failed?: [job: number, sequence: number] | undefined
 }
@@ -81,7 +90,7 @@ export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
 
 /**
  * Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready, and `isBeside` marks a suspect
- * that is not alone; 0.7.0 omits both.
+ * that is not alone; 0.7.0 omits both. A job that `isSuperseded` was replaced or removed, and no longer has its id.
  */
 export type Lease = [
   worker: number,
@@ -90,10 +99,16 @@ export type Lease = [
   isCancelled: boolean,
   waitedMs?: number,
   isBeside?: boolean,
+  isSuperseded?: boolean,
 ]
 
-/** The rows of some jobs, and the names of their tenants. */
-export type TablePart = [rows: Uint8Array, tenants: [index: number, name: string][]]
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last two. */
+export type TablePart = [
+  rows: Uint8Array,
+  tenants: [index: number, name: string][],
+  durations?: Uint8Array | null,
+  schedules?: [job: number, schedule: string][],
+]
 
 /** Spreads consecutive numbers evenly. */
 function hashOfNumber(number: number): number {
@@ -125,6 +140,11 @@ export class JobList {
     return table.int(slot, NEXT)
   }
 
+  /** Returns -1 before the first. */
+  before(table: JobTable, slot: number): number {
+    return table.int(slot, PREVIOUS)
+  }
+
   #link(table: JobTable, previous: number, next: number): void {
     if (previous < 0) this.first = next
     else table.setInt(previous, NEXT, next)
@@ -141,6 +161,8 @@ export class JobList {
 export class JobTable {
   /** By job number. */
   readonly leases = new Map<number, Lease>()
+  /** By job number: see `NewJob.schedule`. Only those of unfinished jobs matter. */
+  readonly schedules = new Map<number, string>()
   size = 0
   /** No slot from here on has been used. */
   slotsEnd = 0
@@ -148,6 +170,8 @@ export class JobTable {
   liveBytes = 0
   readonly #ints: Int32Array[] = [new Int32Array(ROWS_MIN * ROW_INTS)]
   readonly #doubles: Float64Array[] = [new Float64Array(this.#ints[0].buffer)]
+  /** By slot: one more than the duration of a finished job's last attempt, or 0. A backlog that has not started takes no memory here. */
+  #durations = new Float32Array(0)
   readonly #byNumber = new SlotIndex((slot) => hashOfNumber(this.double(slot, NUMBER)))
   /** Reused in the order in which they were freed, so that the slots stay roughly in the order of their jobs. */
   readonly #free = new JobList()
@@ -194,8 +218,50 @@ export class JobTable {
   }
 
   setState(slot: number, state: number, crashes: number, timeMs: number): void {
+    const before = this.stateOf(slot)
+    if (state < DONE) this.setDurationMs(slot, undefined)
+    else if (before === RUNNING) this.setDurationMs(slot, Math.max(timeMs - this.double(slot, TIME_MS), 0))
     this.setInt(slot, FLAGS, (this.priorityOf(slot) << 16) | (Math.min(crashes, 0xff) << 8) | state)
     this.setDouble(slot, TIME_MS, timeMs)
+  }
+
+  durationMsOf(slot: number): number | undefined {
+    return slot < this.#durations.length && this.#durations[slot] > 0 ? this.#durations[slot] - 1 : undefined
+  }
+
+  setDurationMs(slot: number, ms: number | undefined): void {
+    if (slot >= this.#durations.length) {
+      if (ms === undefined) return
+      const old = this.#durations
+      this.#durations = new Float32Array(2 * slot + ROWS_MIN)
+      this.#durations.set(old)
+    }
+    this.#durations[slot] = ms === undefined ? 0 : ms + 1
+  }
+
+  /** See `NOTICE_BITS`. */
+  noticeOf(slot: number): number {
+    const state = this.stateOf(slot)
+    return state === DONE || state === FAILED ? this.crashesOf(slot) : 0
+  }
+
+  isHidden(slot: number): boolean {
+    return (this.noticeOf(slot) & HIDDEN) !== 0
+  }
+
+  /** Whether the job is hidden or superseded. */
+  hasLostId(slot: number): boolean {
+    if (this.stateOf(slot) !== RUNNING) return this.isHidden(slot)
+    return this.leases.get(this.double(slot, NUMBER))?.[6] === true
+  }
+
+  idHashOf(slot: number): IdHash {
+    return [this.int(slot, ID_HASH), this.int(slot, ID_HASH + 1), this.int(slot, ID_HASH + 2)]
+  }
+
+  /** Returns -1 if no job has this tenant. */
+  indexOfTenant(name: string): number {
+    return this.#tenantIndexes.get(name) ?? -1
   }
 
   /** The size of the job's record and note. */
@@ -225,8 +291,9 @@ export class JobTable {
   }
 
   /** The job's number must be free. Returns its slot. */
-  add({ number, idHash, tenant, priority, timestampMs, dueMs, bytes }: NewJob): number {
+  add({ number, idHash, tenant, priority, timestampMs, dueMs, bytes, schedule }: NewJob): number {
     const slot = this.#takeSlot()
+    if (schedule !== undefined) this.schedules.set(number, schedule)
     this.setDouble(slot, NUMBER, number)
     this.setDouble(slot, RECORD_AT, number)
     this.setDouble(slot, NOTE_AT, -1)
@@ -281,6 +348,8 @@ export class JobTable {
     const state = this.stateOf(slot)
     assert(state !== FREE, 'a job is removed once')
     if (state === RUNNING) this.leases.delete(this.double(slot, NUMBER))
+    if (this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
+    this.setDurationMs(slot, undefined)
     const index = this.int(slot, TENANT)
     const tenant = this.#tenants.get(index)
     if (tenant !== undefined && --tenant.jobs === 0) {
@@ -299,21 +368,32 @@ export class JobTable {
     const end = Math.min(from + pages * PAGE_ROWS, this.slotsEnd)
     const rows = new Int32Array(Math.max(end - from, 0) * STORED_INTS)
     const tenants = new Map<number, string>()
+    const schedules: [number, string][] = []
+    const durations = new Float32Array(from < this.#durations.length ? rows.length / STORED_INTS : 0)
     let length = 0
     for (let slot = from; slot < end; slot++) {
       const page = this.#ints[slot >>> PAGE_SHIFT]
       const at = (slot & (PAGE_ROWS - 1)) * ROW_INTS
       if ((page[at + FLAGS] & 0xff) === FREE) continue
+      if (slot < this.#durations.length) durations[length / STORED_INTS] = this.#durations[slot]
+      const schedule = this.schedules.size === 0 ? undefined : this.schedules.get(this.double(slot, NUMBER))
+      if (schedule !== undefined) schedules.push([this.double(slot, NUMBER), schedule])
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
       if (index !== 0 && !tenants.has(index)) tenants.set(index, this.#tenants.get(index)!.name)
     }
-    return [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
+    const part: TablePart = [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
+    const hasDurations = durations.some((duration) => duration > 0)
+    if (hasDurations || schedules.length > 0)
+      part.push(hasDurations ? new Uint8Array(durations.buffer, 0, (4 * length) / STORED_INTS) : null, schedules)
+    return part
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
-  load([bytes, tenants]: TablePart): void {
+  load([bytes, tenants, durations, schedules = []]: TablePart): void {
+    const floats = durations && new DataView(durations.buffer, durations.byteOffset, durations.length)
+    for (const [job, schedule] of schedules) this.schedules.set(job, schedule)
     const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
     for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {
@@ -323,6 +403,8 @@ export class JobTable {
       const to = (slot & (PAGE_ROWS - 1)) * ROW_INTS
       for (let field = 0; field < STORED_INTS; field++) page[to + field] = rows.getInt32(at + 4 * field, true)
       this.#enter(slot, names.get(page[to + TENANT]))
+      const duration = floats?.getFloat32((4 * at) / STORED_ROW_BYTES, true) ?? 0
+      if (duration > 0) this.setDurationMs(slot, duration - 1)
     }
   }
 

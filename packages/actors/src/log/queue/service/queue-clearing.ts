@@ -31,8 +31,9 @@ export class QueueClearing {
     const wanted = JOB_STATES.indexOf(name)
     let count = 0
     for (let slot = 0; slot < table.slotsEnd && count < REQUEST_JOBS_MAX; slot++) {
-      if (table.stateOf(slot) !== wanted || table.double(slot, NUMBER) >= before || isSpared?.(slot)) continue
-      state.remove(slot)
+      if (table.stateOf(slot) !== wanted || table.double(slot, NUMBER) >= before) continue
+      if (table.isHidden(slot) || isSpared?.(slot)) continue
+      state.retire(slot)
       count++
     }
     return count

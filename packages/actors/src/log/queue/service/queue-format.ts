@@ -19,7 +19,7 @@ const RECORD_OVERHEAD_BYTES = 24
 export const LOST_NOTE = false
 export type StoredNote = JobNote | typeof LOST_NOTE
 
-/** A job's new state. A row without a `note` keeps the earlier one. A `copy` replaces the job's record, so that the log can be trimmed. */
+/** A job's new state. A row without a `note` keeps the earlier one. A `copy` replaces the job's record, so that the log can be trimmed. Only a copy needs `durationMs`, which otherwise follows from the times. */
 export type Row = [
   job: number,
   state: number,
@@ -29,6 +29,7 @@ export type Row = [
   lease: Lease | null,
   note?: StoredNote,
   copy?: JobRecord,
+  durationMs?: number,
 ]
 
 /** Starts the first job at or after the entry's `seen` under this lease, unless it is delayed, its id is taken, its tenant is full or a later entry follows. */
@@ -48,6 +49,8 @@ export interface EntryHead {
   startedMs: number
   settings: Partial<QueueSettings>
   offer: Offer | null
+  /** The hooks for which finished jobs get a notice. 0.7.0 omits them. */
+  hooks?: number | undefined
 }
 
 /** One turn of the service. Its fields are applied in this order. */
@@ -70,6 +73,7 @@ type PackedEntry = [
     startedMs: number,
     settings: Partial<QueueSettings>,
     offer: Offer | null,
+    hooks?: number,
   ],
   part: TablePart | null,
   rows: Row[],
@@ -87,6 +91,7 @@ const CONTROL_HEADERS = Uint8Array.from(pack({ [CONTROL_HEADER]: true }, 'header
 export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
   const { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer } = entry
   const head: PackedEntry[1] = [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer]
+  if (entry.hooks) head.push(entry.hooks)
   const key = pack(
     [VERSION, head, entry.part, entry.rows, entry.removed, entry.duplicates] satisfies PackedEntry,
     'entry',
@@ -106,8 +111,22 @@ export function decodeEntry(key: Uint8Array, offset: number, isKept = true): Ent
   const [version, head, part, rows, removed, duplicates] = packed as PackedEntry
   if (version !== VERSION)
     throw new WalrusError('FORMAT_VERSION', `the queue's entry at offset ${offset} needs a newer release; upgrade`)
-  const [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer] = head
-  return { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates }
+  const [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, hooks] = head
+  const entry = {
+    seen,
+    cleanedTo,
+    logBytes,
+    replayFrom,
+    jobs,
+    startedMs,
+    settings,
+    offer,
+    part,
+    rows,
+    removed,
+    duplicates,
+  }
+  return hooks === undefined ? entry : { ...entry, hooks }
 }
 
 /** Visits an entry's rows with their ranges in `key`. Their bytes are views, and `visit` must not decode anything. */
@@ -148,12 +167,15 @@ export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
 
 /** Returns only the valid fields. */
 export function jobHeaderOf(headers: Record<string, unknown>): JobHeader {
-  const { tenant, priority, dueAt, retryMs, failed } = (headers[QUEUE_HEADER] ?? NO_HEADERS) as JobHeader
+  const { tenant, priority, dueAt, retryMs, replace, overlap, failed } = (headers[QUEUE_HEADER] ??
+    NO_HEADERS) as JobHeader
   return {
     tenant: isScheduleId(tenant) ? tenant : undefined,
     priority: isPriority(priority) ? priority : undefined,
     dueAt: dueMsOf(dueAt),
     retryMs: Array.isArray(retryMs) ? retryMs : undefined,
+    replace: replace === true,
+    overlap: overlap === 'skip' ? overlap : undefined,
     failed: Array.isArray(failed) ? failed : undefined,
   }
 }
@@ -171,8 +193,12 @@ export function idOf(offset: number, key: Buffer | null, headers: Record<string,
 
 export function newJobOf(number: number, record: JobRecord, headers: Record<string, unknown>): NewJob {
   const [id, timestampMs, packed, value] = record
-  const { tenant, priority = 0, dueAt, failed } = jobHeaderOf(headers)
+  const { tenant, priority = 0, dueAt, replace, overlap, failed } = jobHeaderOf(headers)
   const bytes = RECORD_OVERHEAD_BYTES + Buffer.byteLength(id) + (packed?.length ?? 0) + (value?.length ?? 0)
   const isRedriven = REDRIVEN_HEADER in headers
-  return { number, idHash: hashOfId(id), tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven, failed }
+  // A run that someone has asked for is never skipped.
+  const name = overlap === undefined || isRedriven || MANUAL_HEADER in headers ? undefined : headers[JOB_HEADER]
+  const [replaces, schedule] = [replace && !isRedriven, isScheduleId(name) ? name : undefined]
+  const idHash = hashOfId(id)
+  return { number, idHash, tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven, replaces, schedule, failed }
 }

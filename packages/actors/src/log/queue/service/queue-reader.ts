@@ -2,9 +2,10 @@ import { inOrder } from '@walrus-log/core'
 import { readOnlyError } from '../../common/errors.js'
 import type { QueueRequest, SentStatus } from '../../common/queue.js'
 import { REDRIVEN_HEADER } from '../../read/batch.js'
+import { groupFailures } from './failed-jobs.js'
 import { JobLookup } from './job-lookup.js'
-import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, type IdHash, NUMBER, TIME_MS, WAITING } from './job-table.js'
-import { headersOf } from './queue-format.js'
+import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
+import { headersOf, jobHeaderOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
 import { QueueReplay } from './queue-replay.js'
 import { checkQueueRequest } from './queue-requests.js'
@@ -79,27 +80,35 @@ export class QueueReader {
     const ids = new SlotIndex((slot) => table.int(slot, ID_HASH))
     ids.reserve(table.size)
     for (let slot = 0; slot < table.slotsEnd; slot++)
-      if (table.stateOf(slot) !== FREE && !isUndecided(slot)) ids.add(slot)
-    const isReplaced = async (known: number, slot: number): Promise<boolean> => {
+      if (table.stateOf(slot) !== FREE && !isUndecided(slot) && !table.hasLostId(slot)) ids.add(slot)
+    const occurring = new Set<string>()
+    for (const [job, schedule] of table.schedules)
+      if (job < head.seen && table.slotOf(job) >= 0 && table.stateOf(table.slotOf(job)) < DONE) occurring.add(schedule)
+    const yields = async (known: number, slot: number): Promise<boolean> => {
       const hasFailed = table.stateOf(known) === FAILED
-      const [, timestampMs = 0, headers = null] = (await this.#lookup.recordsOf(table, [slot]))[0] ?? []
+      const [, timestampMs = 0, packed = null] = (await this.#lookup.recordsOf(table, [slot]))[0] ?? []
+      const headers = headersOf(packed)
       const expiryMs = table.double(known, TIME_MS) + (hasFailed ? keepFailedMs : keepMs)
-      return expiryMs <= Math.min(timestampMs, nowMs) || (hasFailed && REDRIVEN_HEADER in headersOf(headers))
+      if (table.stateOf(known) >= DONE && expiryMs <= Math.min(timestampMs, nowMs)) return true
+      return REDRIVEN_HEADER in headers ? hasFailed : jobHeaderOf(headers).replace === true
     }
     for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {
       const job = table.double(slot, NUMBER)
-      const idHash: IdHash = [table.int(slot, ID_HASH), table.int(slot, ID_HASH + 1), table.int(slot, ID_HASH + 2)]
+      const [idHash, schedule] = [table.idHashOf(slot), table.schedules.get(job)]
       const known = ids.find(idHash[0], idHash, table.hasId)
-      if (known >= 0 && !(table.stateOf(known) >= DONE && (await isReplaced(known, slot)))) {
+      if ((schedule !== undefined && occurring.has(schedule)) || (known >= 0 && !(await yields(known, slot)))) {
         table.remove(slot)
         this.#guesses.push([job, true])
         continue
       }
       if (known >= 0) {
         ids.delete(known)
-        table.remove(known)
-        this.#guesses.push([job, false])
+        // An unfinished job may start before the service sees its replacement, so the reader starts over once that is decided.
+        this.#guesses.push([job, table.stateOf(known) < DONE])
+        if (table.stateOf(known) === RUNNING) table.leases.get(table.double(known, NUMBER))![6] = true
+        else table.remove(known)
       }
+      if (schedule !== undefined) occurring.add(schedule)
       ids.add(slot)
     }
   }
@@ -108,13 +117,14 @@ export class QueueReader {
     const { table } = replay
     const views = new QueueViews(table, this.#lookup, () => null)
     if (request.op === 'list') return views.list(request)
+    if (request.op === 'failures') return groupFailures(table, this.#lookup, request)
     if (request.op === 'settings') return { ...SETTINGS_DEFAULT, ...replay.head.settings }
     if (request.op === 'counts' || request.op === 'status') return { ...(await statusOf(replay, views)), nowMs }
     if (request.op !== 'get') throw readOnlyError('this call of a queue')
     const idHash = hashOfId(request.id)
     let found = -1
     for (let slot = 0; slot < table.slotsEnd; slot++) {
-      if (!table.hasId(slot, idHash) || table.stateOf(slot) === FREE) continue
+      if (!table.hasId(slot, idHash) || table.stateOf(slot) === FREE || table.hasLostId(slot)) continue
       if (found < 0 || table.double(slot, NUMBER) < table.double(found, NUMBER)) found = slot
     }
     return views.job(found)
@@ -127,7 +137,7 @@ async function statusOf({ table, head, next, isFull }: QueueReplay, views: Queue
   let waitingSinceMs: number | null = null
   for (let slot = 0; slot < table.slotsEnd; slot++) {
     const state = table.stateOf(slot)
-    if (state !== FREE) counts[state]++
+    if (state !== FREE && !table.isHidden(slot)) counts[state]++
     if (state === WAITING)
       waitingSinceMs = Math.min(waitingSinceMs ?? Number.POSITIVE_INFINITY, table.double(slot, TIME_MS))
   }

@@ -126,12 +126,13 @@ export class QueueReplay {
     }
   }
 
-  #applyRow([number, state, tries, crashes, timeMs, lease, note, copy]: Row, offset: number): void {
+  #applyRow([number, state, tries, crashes, timeMs, lease, note, copy, durationMs]: Row, offset: number): void {
     const { table } = this
     let slot = table.slotOf(number)
     if (slot < 0 && copy !== undefined) slot = table.add(newJobOf(number, copy, headersOf(copy[2])))
     if (slot < 0) return
     table.setState(slot, state, crashes, timeMs)
+    if (durationMs !== undefined) table.setDurationMs(slot, durationMs)
     table.setInt(slot, TRIES, tries)
     if (lease === null) table.leases.delete(number)
     else table.leases.set(number, lease)

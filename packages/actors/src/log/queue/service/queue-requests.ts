@@ -5,6 +5,8 @@ import { MEMBER_NAME_MAX, shown, WalrusError } from '@walrus-log/core'
 import {
   JOB_STATES,
   KEPT_JOBS_MAX,
+  ON_DONE,
+  ON_FAILED,
   PROGRESS_BYTES_MAX,
   type QueueCalls,
   type QueueOp,
@@ -18,7 +20,7 @@ type Check = (value: unknown) => boolean
 
 /** Longer than any id that `add` accepts or an occurrence gets. A record's key can be any length. */
 export const ID_LENGTH_MAX = 65_536
-const ERROR_TEXT_MAX = 8192
+export const ERROR_TEXT_MAX = 8192
 /** A hundred years. */
 export const DELAY_MS_MAX = 100 * 365 * 86_400_000
 
@@ -32,6 +34,8 @@ const isBytes = (max: number) => (value: unknown) => types.isUint8Array(value) &
 const isLimit: Check = (value) => value === Number.POSITIVE_INFINITY || isWhole(1, Number.MAX_SAFE_INTEGER)(value)
 const isOptional = (check: Check) => (value: unknown) => value == null || check(value)
 const isId = isText(ID_LENGTH_MAX)
+const isHooks = isOptional(isWhole(0, ON_DONE | ON_FAILED))
+const PAGE = { limit: isWhole(1, REQUEST_JOBS_MAX), after: (value: unknown) => value === null || isCount(value) }
 const isState: Check = (value) => JOB_STATES.includes(value as never)
 const isClearable: Check = (value) => isState(value) && value !== 'running'
 export const isDelay = isWithin(0, DELAY_MS_MAX) as (value: unknown) => value is number
@@ -75,6 +79,7 @@ export const SETTING_RULES: Record<keyof QueueSettings, [Check, string]> = {
   keepMs: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of milliseconds'],
   keepFailedMs: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of milliseconds'],
   keepMax: [isWhole(0, KEPT_JOBS_MAX), `an integer from 0 to ${KEPT_JOBS_MAX}`],
+  keepFailedMax: [isWhole(0, KEPT_JOBS_MAX), `an integer from 0 to ${KEPT_JOBS_MAX}`],
   keepBytesMax: [isWithin(0, Number.POSITIVE_INFINITY), 'a non-negative number of bytes'],
   isPaused: [isBoolean, 'true or false'],
 }
@@ -97,11 +102,14 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     takesSuspect: isBoolean,
     isBeside: isOptional(isBoolean),
     knowsBlocks: isOptional(isBoolean),
+    hooks: isHooks,
   },
   report: {
     worker: isCount,
     outcomes: isList(isOutcome),
     progress: isList(isTuple(isCount, isBytes(PROGRESS_BYTES_MAX))),
+    hooks: isHooks,
+    heard: isOptional(isList(isTuple(isCount, Number.isFinite))),
   },
   wake: { worker: isCount, sequence: isCount },
   beat: {
@@ -119,13 +127,20 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   forget: { caller: isCount },
   cancel: { id: isId },
   retry: { id: isId, job: isCount, timeMs: Number.isFinite },
+  retryAll: {
+    error: isOptional(isErrorText),
+    group: isOptional(isErrorText),
+    tenant: isOptional(isId),
+    before: isCount,
+    countedMs: Number.isFinite,
+    ...PAGE,
+  },
+  failures: { tenant: isOptional(isId), ...PAGE },
+  remove: { id: isId, job: (value) => value === null || isCount(value) },
+  useRevisions: {},
   counts: {},
   status: {},
-  list: {
-    state: (value) => isState(value) || value === 'unfinished',
-    limit: isWhole(1, REQUEST_JOBS_MAX),
-    after: (value) => value === null || isCount(value),
-  },
+  list: { state: (value) => isState(value) || value === 'unfinished', tenant: isOptional(isId), ...PAGE },
   clear: { state: isClearable, before: isCount },
   clearCounted: { state: isClearable, before: isCount, countedMs: (value) => value === null || Number.isFinite(value) },
   clock: {},

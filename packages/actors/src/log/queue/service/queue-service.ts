@@ -9,10 +9,12 @@ import {
   type QueueOperation,
   type QueuePort,
   type SentCounts,
+  type SentJob,
   type SentStatus,
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { pack } from '../../values/msgpack.js'
+import { groupFailures, retryFailures } from './failed-jobs.js'
 import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
 import { QueueClearing } from './queue-clearing.js'
 import { noteBytes } from './queue-format.js'
@@ -33,6 +35,8 @@ const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
 const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
+/** About what the row of a retried job takes. */
+const RETRY_BYTES = 32
 
 type OpenCall = Call & { reject(error: unknown): void }
 /** Makes an answer once the turn's entry is durable. */
@@ -196,6 +200,7 @@ export class QueueService {
     }
     if (store.cleaner.isDue) await store.cleaner.clean()
     if (this.#mayGrant) workers.grant(nowMs)
+    workers.deliverNotices(this.#isGranting && !room.isExhausted, nowMs)
     const takes = workers.takeAnswered()
     const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
     const offered = takes.find(this.#isOffered)
@@ -204,9 +209,12 @@ export class QueueService {
     if (!room.isExhausted && (store.hasChanges || store.isCommitDue || isOfferStale))
       await this.#commit(takes, offered, nowMs)
     assert(!store.hasChanges || room.isExhausted, 'nothing is answered before it is durable')
-    for (const { call, reply } of takes) call.resolve(reply)
-    for (const call of verdicts) this.#answerVerdict(call)
     const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
+    for (const { call, reply, noticed } of takes) {
+      if (noticed.length > 0) reply.notices = await this.#readNotices(views, noticed)
+      call.resolve(reply)
+    }
+    for (const call of verdicts) this.#answerVerdict(call)
     for (const [job, calls] of finished) {
       try {
         const slot = state.table.slotOf(job)
@@ -228,6 +236,19 @@ export class QueueService {
     this.#warnings.check(store, nowMs)
   }
 
+  /** Notices that cannot be read are delivered again later. */
+  async #readNotices(views: QueueViews, jobs: readonly number[]): Promise<SentJob[]> {
+    const { table } = this.#store.state
+    const slots = jobs.map((job) => table.slotOf(job))
+    try {
+      return await views.jobs(slots, true)
+    } catch (error) {
+      this.#failAtDamage([], error)
+      this.#port.onFailed(`calling a hook of queue ${this.#target.topic}`, error as Error)
+      return []
+    }
+  }
+
   /** Damage that `recovery` does not skip fails only the calls that need those records. */
   #failAtDamage(calls: readonly Call[], error: unknown): void {
     if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
@@ -241,6 +262,7 @@ export class QueueService {
   /** Whether a full disk has room for what the request would store. */
   #fits(request: QueueOperation): boolean {
     const { room } = this.#store
+    if (request.op === 'retryAll') return !room.isExhausted && room.spend(request.limit * RETRY_BYTES)
     if (request.op !== 'report') return !room.isExhausted || !isQueueChange(request)
     return !room.isExhausted && room.spend(request.outcomes.reduce((sum, outcome) => sum + noteBytes(outcome[4]), 0))
   }
@@ -259,9 +281,9 @@ export class QueueService {
   }
 
   /** Whether the last entry has made the take's only start durable in advance. */
-  readonly #isOffered = ({ call: { request }, reply, granted }: Take): boolean => {
+  readonly #isOffered = ({ call: { request }, reply, granted, noticed }: Take): boolean => {
     const { offer, offered } = this.#store
-    if (offer === null || !offered?.isValid || reply.cancelled.length > 0) return false
+    if (offer === null || !offered?.isValid || reply.cancelled.length + noticed.length > 0) return false
     return (
       offer[0] === request.worker && offer[2] === request.sequence && granted.length === 1 && granted[0] === offered.job
     )
@@ -350,9 +372,10 @@ export class QueueService {
         return void workers.take(call as Call<'take'>, nowMs)
       case 'beat':
         return void workers.beat(call as Call<'beat'>)
-      case 'report':
-        workers.report(request, nowMs)
-        break
+      case 'report': {
+        const notices = workers.report(request, nowMs)
+        return () => notices
+      }
       case 'wake':
         workers.wake(request)
         break
@@ -372,6 +395,7 @@ export class QueueService {
       case 'result':
       case 'cancel':
       case 'retry':
+      case 'remove':
         return this.#applyToJob(call as Call<typeof request.op>, nowMs)
       case 'settings':
         return () => state.settings
@@ -381,6 +405,13 @@ export class QueueService {
         return (views) => this.#status(views, nowMs)
       case 'list':
         return (views) => views.list(request)
+      case 'failures':
+        return () => groupFailures(state.table, this.#store.lookup, request)
+      case 'retryAll':
+        return retryFailures(state, this.#store.lookup, request, nowMs).then(
+          (answer) => () => answer,
+          (error) => this.#reject(call, error),
+        )
       case 'clear':
         return this.#onCleared(call as Call<'clear'>, this.#clearing.clear(request))
       case 'clearCounted':
@@ -389,11 +420,12 @@ export class QueueService {
     return () => null
   }
 
-  #applyToJob(call: Call<'get' | 'result' | 'cancel' | 'retry'>, nowMs: number): Answering | undefined {
+  #applyToJob(call: Call<'get' | 'result' | 'cancel' | 'retry' | 'remove'>, nowMs: number): Answering | undefined {
     const { request } = call
     const { state, isFull } = this.#store
     const { table } = state
-    const slot = state.find(hashOfId(request.id))
+    const idHash = hashOfId(request.id)
+    const slot = state.find(idHash)
     const job = slot < 0 ? -1 : table.double(slot, NUMBER)
     if (request.op === 'result') this.#noteRenewed(job)
     if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE)) {
@@ -403,16 +435,33 @@ export class QueueService {
     if (slot < 0 && isFull) return this.#reject(call, unindexedError(this.#target.topic))
     if (request.op === 'get' || request.op === 'result')
       return (views) => views.job(table.slotOf(job), request.op === 'get')
+    if (request.op === 'remove') {
+      if (job === request.job) {
+        if (table.stateOf(slot) === RUNNING) this.#cancel(slot, nowMs)
+        else this.#cancel(state.findSuperseded(idHash), nowMs)
+        state.retire(slot)
+      }
+      return () => (slot < 0 ? null : job)
+    }
     if (slot < 0) return () => false
     if (request.op === 'cancel') {
-      const isCancelled = state.cancel(slot, nowMs)
-      if (table.stateOf(slot) === RUNNING) this.#workers.onCancelled(job)
+      this.#cancel(state.findSuperseded(idHash), nowMs)
+      const isCancelled = this.#cancel(slot, nowMs)
       return () => isCancelled
     }
     const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
     // Otherwise an earlier copy of this request has revived the job, or another caller.
     if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) state.retry(slot, nowMs)
     return () => job === request.job
+  }
+
+  /** Does nothing for slot -1. */
+  #cancel(slot: number, nowMs: number): boolean {
+    const { state } = this.#store
+    const isCancelled = slot >= 0 && state.cancel(slot, nowMs)
+    if (isCancelled && state.table.stateOf(slot) === RUNNING)
+      this.#workers.onCancelled(state.table.double(slot, NUMBER))
+    return isCancelled
   }
 
   /** A failure concerns only this call, because nothing has been removed by then. */
@@ -433,16 +482,21 @@ export class QueueService {
     if (this.#open.delete(call as OpenCall)) (call as OpenCall).reject(error)
   }
 
-  /** Removes and returns the waits for the jobs that this turn has finished or removed. */
+  /** Removes and returns the waits for the jobs that this turn has finished or removed. A replaced job passes its waits on. */
   #takeFinished(): [job: number, calls: Call<'result'>[]][] {
-    const { table, changes } = this.#store.state
+    const { state } = this.#store
+    const { table, changes } = state
     const finished: [number, Call<'result'>[]][] = []
     for (const job of [...changes.jobs.keys(), ...changes.removed]) {
       const calls = this.#awaited.get(job)
-      const slot = calls === undefined ? -1 : table.slotOf(job)
-      if (calls === undefined || (slot >= 0 && table.stateOf(slot) < DONE)) continue
-      this.#awaited.delete(job)
-      finished.push([job, calls])
+      if (calls === undefined) continue
+      let slot = table.slotOf(job)
+      if (slot < 0 || table.hasLostId(slot)) slot = state.find(hashOfId(calls[0].request.id))
+      const current = slot < 0 ? -1 : table.double(slot, NUMBER)
+      const isOver = slot < 0 || table.stateOf(slot) >= DONE
+      if (isOver || current !== job) this.#awaited.delete(job)
+      if (isOver) finished.push([current, calls])
+      else if (current !== job) this.#awaited.set(current, calls.concat(this.#awaited.get(current) ?? []))
     }
     return finished
   }
@@ -479,6 +533,7 @@ export class QueueService {
       isDiskFull: this.#store.room.isShort,
       isFull,
       waitingSinceMs: Number.isFinite(waitingSinceMs) ? waitingSinceMs : null,
+      usualMs: state.usualMs,
       oldestRunning: await views.oldestRunning(),
       workers: this.#workers.describe(),
     }
@@ -488,7 +543,7 @@ export class QueueService {
   #setTimers(nowMs: number): void {
     const { clock, tickMs, pollMs } = this.#port
     const { state, room, lookup } = this.#store
-    this.#dueAlarm.set(state.dueMs(nowMs))
+    this.#dueAlarm.set(Math.min(state.dueMs(nowMs), this.#workers.notices.dueMs))
     this.#expiryAlarm.set(this.#mayExpire ? state.expiryMs : Number.POSITIVE_INFINITY)
     const waits = this.#awaited.size + this.#renewing.size + this.#clears.length
     const isWaiting = waits > 0 || (room.isShort && this.#workers.size > 0)

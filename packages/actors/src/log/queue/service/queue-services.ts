@@ -25,6 +25,7 @@ export class QueueServices {
       checkQueueRequest(request)
       if (this.#isClosed) throw closedError()
       if (request.op === 'clock') return Promise.resolve(this.#port.clock.dateMs())
+      if (request.op === 'useRevisions') return Promise.resolve(null)
       return (this.#services.get(keyOf(request)) ?? this.#start(request)).handle(request, process)
     } catch (error) {
       return Promise.reject(error)

@@ -1,12 +1,20 @@
 import { assert, RateLimit } from '@walrus-log/core'
 import { DueIndex } from '../../../runtime/due-index.js'
-import { isSuspect, type JobNote, type OutcomeKind, type QueueSettings } from '../../common/queue.js'
+import {
+  isSuspect,
+  type JobNote,
+  ON_DONE,
+  ON_FAILED,
+  type OutcomeKind,
+  type QueueSettings,
+} from '../../common/queue.js'
 import {
   CANCELLED,
   DELAYED,
   DONE,
   FAILED,
   FREE,
+  HIDDEN,
   ID_HASH,
   type IdHash,
   isOverdue,
@@ -29,7 +37,15 @@ const DAY_MS = 86_400_000
 const NEVER = Number.POSITIVE_INFINITY
 /** The limit on the jobs that expire in one turn. */
 const EXPIRED_MAX = 10_000
+/** The limit on the hidden jobs of one state. */
+export const HIDDEN_MAX = 100_000
+/** How many done jobs `usualMs` looks at. */
+const USUAL_JOBS = 100
+const REDRIVEN_ERROR = 'the job has failed, and its dead letter was redriven at once'
 const FINISHED = [DONE, FAILED, CANCELLED]
+/** The states that have a hook. */
+export const HOOKED = [FAILED, DONE]
+export const hookOf = (state: number): number => (state === DONE ? ON_DONE : state === FAILED ? ON_FAILED : 0)
 
 export const SETTINGS_DEFAULT: QueueSettings = {
   concurrency: NEVER,
@@ -48,7 +64,7 @@ export class Changes {
   readonly jobs = new Map<number, StoredNote | undefined>()
   readonly removed: number[] = []
   readonly duplicates: number[] = []
-  /** The first words of the removed jobs' id hashes. */
+  /** The first words of the id hashes of the jobs that were removed, have lost their ids, or no longer keep another job waiting. */
   readonly freedIds = new Set<number>()
   hasSettings = false
 
@@ -60,7 +76,8 @@ export class Changes {
 /**
  * All decisions about a queue's jobs. Pure. Every change is noted in `changes`, and nobody may learn of it before that is durable.
  *
- * Invariants: each job is in `#ids`, and in exactly the index of its state; no two jobs have the same id; `counts[RUNNING] === table.leases.size`.
+ * Invariants: each job is in `#ids` unless it has lost its id; no two jobs in `#ids` have the same id; a job is in exactly the index of its state,
+ * or in none while a superseded job with its id runs; `counts` omits only hidden jobs; `counts[RUNNING] === table.leases.size`.
  */
 export class QueueState {
   readonly table: JobTable
@@ -77,18 +94,31 @@ export class QueueState {
   doneBytesMax = NEVER
   /** The size of the jobs in each finished state. */
   readonly finishedBytes = [0, 0, 0, 0, 0, 0]
+  /** The hooks for which finished jobs get a notice. */
+  hooks = 0
+  /** By state: the numbers of the jobs with a notice. `JobNotices` takes those out that it has given to a worker. */
+  readonly notices = [0, 1, 2, DONE, FAILED].map(() => new Set<number>())
+  /** For warnings: the bound that has dropped a failed job early, and whether a hidden one was dropped although `onFailed` is in use. */
+  droppedBy: keyof QueueSettings | undefined
+  hasDroppedNotice = false
   readonly #ids: SlotIndex
+  readonly #superseded: SlotIndex
+  #supersededCount = 0
+  /** By the id of a schedule: its unfinished job. */
+  readonly #occurrences = new Map<string, number>()
   readonly #ready: ReadyJobs
   readonly #suspects = new JobList()
   readonly #delayed = new DueIndex()
   /** By state, in the order of finishing. */
   readonly #finished: JobList[] = []
+  readonly #hidden = [0, 1, 2, DONE, FAILED].map(() => ({ jobs: new JobList(), count: 0 }))
   #rate: RateLimit | undefined
 
   constructor(table: JobTable, settings: Partial<QueueSettings>, startedMs: number, nowMs: number) {
     this.table = table
     this.startedMs = startedMs
     this.#ids = new SlotIndex((slot) => table.int(slot, ID_HASH))
+    this.#superseded = new SlotIndex((slot) => table.int(slot, ID_HASH))
     this.#ready = new ReadyJobs(table)
     for (const state of FINISHED) this.#finished[state] = new JobList()
     this.configure(settings)
@@ -107,12 +137,21 @@ export class QueueState {
     const idHash: IdHash = [0, 0, 0]
     // Two jobs have one id only if a damaged entry was skipped. The later one takes it, unless the earlier has yet to finish.
     for (const slot of slots) {
+      if (table.hasLostId(slot)) {
+        if (table.stateOf(slot) === RUNNING) this.#addSuperseded(slot)
+        continue
+      }
       for (let word = 0; word < idHash.length; word++) idHash[word] = table.int(slot, ID_HASH + word)
       const known = this.find(idHash)
       const loser = known >= 0 && table.stateOf(known) < DONE ? slot : known
       if (loser >= 0 && loser === known) this.#ids.delete(known)
       if (loser !== slot) this.#ids.add(slot)
       if (loser >= 0) this.#drop(loser)
+    }
+    for (const [job, schedule] of table.schedules) {
+      const slot = table.slotOf(job)
+      if (slot < 0 || table.stateOf(slot) >= DONE) table.schedules.delete(job)
+      else this.#occurrences.set(schedule, Math.max(job, this.#occurrences.get(schedule) ?? 0))
     }
     const finished: number[] = []
     for (const slot of slots) {
@@ -136,6 +175,11 @@ export class QueueState {
     if (this.settings.ratePerSecond !== before.ratePerSecond) this.#restartRate()
   }
 
+  setHooks(hooks: number): void {
+    this.changes.hasSettings ||= hooks !== this.hooks
+    this.hooks = hooks
+  }
+
   #restartRate(): void {
     const { ratePerSecond } = this.settings
     this.#rate = ratePerSecond === NEVER ? undefined : new RateLimit(ratePerSecond)
@@ -147,21 +191,23 @@ export class QueueState {
     return this.#ids.find(idHash[0], idHash, this.table.hasId)
   }
 
+  /** Returns the slot of the job that has lost this id, and still runs, or -1. */
+  findSuperseded(idHash: IdHash): number {
+    return this.#superseded.find(idHash[0], idHash, this.table.hasId)
+  }
+
   /** Decides about the log's next record. The log's order makes this atomic: the first record with a free id takes it. Returns its slot, or -1. */
   admit(job: NewJob, nowMs: number): number {
     const { table } = this
     const known = this.find(job.idHash)
-    if (known >= 0) {
-      if (job.isRedriven) this.#maybeFailEarly(known, job, nowMs)
-      const state = table.stateOf(known)
-      // The service may not have run when the job was due to expire.
-      const isOver = state >= DONE && this.#expiryMs(known) <= Math.min(job.timestampMs, nowMs)
-      if (!isOver && !(job.isRedriven && state === FAILED)) {
-        this.changes.duplicates.push(job.number)
-        return -1
-      }
-      this.remove(known)
+    if (known >= 0 && job.isRedriven) this.#maybeFailEarly(known, job, nowMs)
+    const overlaps = job.schedule !== undefined && this.#occurrences.has(job.schedule)
+    if (overlaps || (known >= 0 && !this.#yields(known, job, nowMs))) {
+      this.changes.duplicates.push(job.number)
+      return -1
     }
+    if (known >= 0) this.retire(known)
+    if (job.schedule !== undefined) this.#occurrences.set(job.schedule, job.number)
     const addedMs = Math.min(job.timestampMs, nowMs)
     this.#readyDue(addedMs)
     const slot = table.add(job)
@@ -173,6 +219,13 @@ export class QueueState {
     this.#ids.add(slot)
     this.#enter(slot, false)
     return slot
+  }
+
+  /** Whether the job gives its id to the new one. The service may not have run when it was due to expire. */
+  #yields(slot: number, { replaces, isRedriven, timestampMs }: NewJob, nowMs: number): boolean {
+    const state = this.table.stateOf(slot)
+    const isOver = state >= DONE && this.#expiryMs(slot) <= Math.min(timestampMs, nowMs)
+    return isOver || replaces === true || (isRedriven && state === FAILED)
   }
 
   /** Makes the delayed jobs ready that are due by then. That needs no entry, because a replay does the same. */
@@ -191,13 +244,24 @@ export class QueueState {
     const lease = this.table.leases.get(job)
     if (lease === undefined || failed?.[0] !== job || failed[1] !== lease[2]) return
     this.endedEarly.push([lease[0], job])
-    this.#move(slot, FAILED, 0, nowMs)
+    this.end(slot, 'failed', nowMs, 0, [REDRIVEN_ERROR, null])
+  }
+
+  /** Whether a superseded job with the same id still runs. */
+  #isBehind(slot: number): boolean {
+    return this.#supersededCount > 0 && this.findSuperseded(this.table.idHashOf(slot)) >= 0
   }
 
   #enter(slot: number, isFirst: boolean): void {
     const { table } = this
     const state = table.stateOf(slot)
+    if (table.noticeOf(slot) !== 0) this.notices[state].add(table.double(slot, NUMBER))
+    if (table.isHidden(slot)) {
+      this.#hidden[state].count++
+      return this.#hidden[state].jobs.append(table, slot)
+    }
     this.counts[state]++
+    if (state < RUNNING && this.#isBehind(slot)) return
     if (state >= DONE) this.finishedBytes[state] += table.bytesOf(slot)
     if (state === RUNNING) this.#ready.countRunning(slot, 1)
     else if (state === DELAYED) this.#delayed.set(table.double(slot, NUMBER), table.double(slot, TIME_MS))
@@ -209,7 +273,13 @@ export class QueueState {
   #exit(slot: number, starts: boolean): void {
     const { table } = this
     const state = table.stateOf(slot)
+    if (table.noticeOf(slot) !== 0) this.notices[state].delete(table.double(slot, NUMBER))
+    if (table.isHidden(slot)) {
+      this.#hidden[state].count--
+      return this.#hidden[state].jobs.remove(table, slot)
+    }
     this.counts[state]--
+    if (state < RUNNING && this.#isBehind(slot)) return
     if (state >= DONE) this.finishedBytes[state] -= table.bytesOf(slot)
     if (state === RUNNING) {
       this.#ready.countRunning(slot, -1)
@@ -226,6 +296,15 @@ export class QueueState {
     this.#exit(slot, state === RUNNING)
     this.table.setState(slot, state, crashes, timeMs)
     this.#enter(slot, wasRunning)
+    if (state >= DONE) this.#endOccurrence(slot)
+  }
+
+  #endOccurrence(slot: number): void {
+    const { schedules } = this.table
+    if (schedules.size === 0) return
+    const job = this.table.double(slot, NUMBER)
+    const schedule = schedules.get(job)
+    if (schedules.delete(job) && this.#occurrences.get(schedule!) === job) this.#occurrences.delete(schedule!)
   }
 
   /** Makes the next entry store the job. Without a `note`, it keeps the one that it has. */
@@ -238,19 +317,77 @@ export class QueueState {
   #setNoteBytes(slot: number, bytes: number): void {
     const { table } = this
     const state = table.stateOf(slot)
-    if (state >= DONE) this.finishedBytes[state] += bytes - table.int(slot, NOTE_BYTES)
+    if (state >= DONE && !table.isHidden(slot)) this.finishedBytes[state] += bytes - table.int(slot, NOTE_BYTES)
     table.setNoteBytes(slot, bytes)
   }
 
+  /** Removes the job, even if it has a notice. */
   remove(slot: number): void {
     assert(this.table.stateOf(slot) !== RUNNING, 'a running job is not removed')
     this.#exit(slot, false)
-    this.#ids.delete(slot)
+    if (!this.table.isHidden(slot)) this.#ids.delete(slot)
     this.#drop(slot)
+  }
+
+  /** Frees the job's id. The job itself stays while it runs, or while a hook has yet to hear of it. */
+  retire(slot: number): void {
+    const { table } = this
+    this.#ids.delete(slot)
+    this.changes.freedIds.add(table.int(slot, ID_HASH))
+    if (table.stateOf(slot) !== RUNNING) return this.#hideOrDrop(slot)
+    const lease = table.leases.get(table.double(slot, NUMBER))!
+    lease[4] ??= 0
+    lease[5] ??= false
+    lease[6] = true
+    this.#addSuperseded(slot)
+    this.store(slot)
+  }
+
+  #addSuperseded(slot: number): void {
+    this.#superseded.add(slot)
+    this.#supersededCount++
+  }
+
+  /** Lets the job start that has taken this one's id. */
+  #endSuperseded(slot: number): void {
+    const next = this.find(this.table.idHashOf(slot))
+    const isBehind = next >= 0 && this.table.stateOf(next) < RUNNING
+    if (isBehind) this.#exit(next, false)
+    this.#superseded.delete(slot)
+    this.#supersededCount--
+    if (isBehind) this.#enter(next, false)
+    this.changes.freedIds.add(this.table.int(slot, ID_HASH))
+  }
+
+  /** The job must not be in `#ids`. */
+  #hideOrDrop(slot: number): void {
+    const { table } = this
+    const [state, notice] = [table.stateOf(slot), table.noticeOf(slot)]
+    this.#exit(slot, false)
+    if (notice === 0 || (this.hooks & hookOf(state)) === 0) return this.#drop(slot)
+    table.setState(slot, state, notice | HIDDEN, table.double(slot, TIME_MS))
+    this.#enter(slot, false)
+    this.store(slot)
+  }
+
+  /** Counts a delivery of the job's notice. */
+  countDelivery(slot: number): void {
+    const { table } = this
+    table.setState(slot, table.stateOf(slot), table.noticeOf(slot) + 1, table.double(slot, TIME_MS))
+    this.store(slot)
+  }
+
+  endNotice(slot: number): void {
+    const { table } = this
+    if (table.isHidden(slot)) return this.remove(slot)
+    this.notices[table.stateOf(slot)].delete(table.double(slot, NUMBER))
+    table.setState(slot, table.stateOf(slot), 0, table.double(slot, TIME_MS))
+    this.store(slot)
   }
 
   #drop(slot: number): void {
     const { table, changes } = this
+    this.#endOccurrence(slot)
     const number = table.double(slot, NUMBER)
     changes.jobs.delete(number)
     changes.removed.push(number)
@@ -261,13 +398,29 @@ export class QueueState {
   /** Makes delayed jobs ready, and removes expired ones, if an entry can be written. */
   advance(nowMs: number, mayExpire: boolean): void {
     this.#readyDue(nowMs)
-    for (const state of mayExpire ? FINISHED : [])
-      for (let left = EXPIRED_MAX; left > 0 && this.#nextExpiryMs(state) <= nowMs; left--)
-        this.remove(this.#finished[state].first)
+    if (mayExpire) this.#expire(nowMs)
     // Otherwise a clock that was set back would stop the queue until it has caught up.
     if (nowMs >= this.startedMs) return
     this.startedMs = nowMs
     this.#restartRate()
+  }
+
+  #expire(nowMs: number): void {
+    for (const state of FINISHED)
+      for (let left = EXPIRED_MAX; left > 0 && this.#nextExpiryMs(state) <= nowMs; left--) {
+        const { first } = this.#finished[state]
+        if (state === FAILED && this.#expiryMs(first) > nowMs) this.droppedBy = this.#exceededBound(state)
+        this.retire(first)
+      }
+    for (const state of HOOKED)
+      for (let left = EXPIRED_MAX; left > 0 && this.#hasSurplusHidden(state); left--) {
+        this.hasDroppedNotice ||= state === FAILED && (this.hooks & ON_FAILED) !== 0
+        this.remove(this.#hidden[state].jobs.first)
+      }
+  }
+
+  #hasSurplusHidden(state: number): boolean {
+    return this.#hidden[state].count > ((this.hooks & hookOf(state)) === 0 ? 0 : HIDDEN_MAX)
   }
 
   #expiryMs(slot: number): number {
@@ -277,14 +430,28 @@ export class QueueState {
 
   #nextExpiryMs(state: number): number {
     if (this.counts[state] === 0) return NEVER
-    const { keepMax, keepBytesMax } = this.settings
-    const bytesMax = state === DONE ? Math.min(keepBytesMax, this.doneBytesMax) : keepBytesMax
-    return this.counts[state] > keepMax || this.finishedBytes[state] > bytesMax
-      ? 0
-      : this.#expiryMs(this.#finished[state].first)
+    return this.#exceededBound(state) === undefined ? this.#expiryMs(this.#finished[state].first) : 0
+  }
+
+  #exceededBound(state: number): keyof QueueSettings | undefined {
+    const { settings } = this
+    const bound = state === FAILED && settings.keepFailedMax !== undefined ? 'keepFailedMax' : 'keepMax'
+    if (this.counts[state] > settings[bound]!) return bound
+    const bytesMax = state === DONE ? Math.min(settings.keepBytesMax, this.doneBytesMax) : settings.keepBytesMax
+    return this.finishedBytes[state] > bytesMax ? 'keepBytesMax' : undefined
+  }
+
+  /** See `SentStatus`. */
+  get usualMs(): number | null {
+    const [{ table }, done] = [this, this.#finished[DONE]]
+    let longestMs = -1
+    for (let slot = done.last, left = USUAL_JOBS; slot >= 0 && left-- > 0; slot = done.before(table, slot))
+      longestMs = Math.max(longestMs, table.durationMsOf(slot) ?? -1)
+    return longestMs < 0 ? null : longestMs
   }
 
   get expiryMs(): number {
+    if (this.#hasSurplusHidden(DONE) || this.#hasSurplusHidden(FAILED)) return 0
     return Math.min(this.#nextExpiryMs(DONE), this.#nextExpiryMs(FAILED), this.#nextExpiryMs(CANCELLED))
   }
 
@@ -309,9 +476,9 @@ export class QueueState {
     return !isPaused && this.counts[RUNNING] < concurrency && nowMs >= (this.#rate?.nextMs ?? 0)
   }
 
-  /** Whether the job waits, and its tenant's limit allows it to start. */
+  /** Whether the job waits, and neither its tenant's limit nor the job that it has replaced holds it back. */
   isStartable(slot: number): boolean {
-    return this.table.stateOf(slot) === WAITING && !this.#ready.isHeld(slot)
+    return this.table.stateOf(slot) === WAITING && !this.#ready.isHeld(slot) && !this.#isBehind(slot)
   }
 
   /** The slot of the next job that is no suspect, or -1. */
@@ -336,20 +503,24 @@ export class QueueState {
     this.store(slot)
   }
 
-  /** Ends a running job's lease. */
+  /** Ends a running job's lease. A superseded job gets no further attempt. */
   end(slot: number, kind: OutcomeKind | 'crash', nowMs: number, delayMs = 0, note: JobNote = null): void {
     const { table } = this
     const lease = table.leases.get(table.double(slot, NUMBER))
     assert(lease !== undefined, 'only a running job ends')
     const isFailure = kind === 'retry' || kind === 'failed'
     const readyMs = table.double(slot, TIME_MS) - (lease[4] ?? 0)
+    const finished = kind === 'done' ? DONE : FAILED
+    if (lease[6]) this.#endSuperseded(slot)
     if (lease[3]) this.#move(slot, CANCELLED, 0, nowMs)
     else if (kind === 'crash' || kind === 'release')
       this.#move(slot, WAITING, table.crashesOf(slot) + Number(kind === 'crash'), readyMs)
-    else if (kind === 'done' || kind === 'failed') this.#move(slot, kind === 'done' ? DONE : FAILED, 0, nowMs)
+    else if (kind === 'done' || kind === 'failed')
+      this.#move(slot, finished, Number((this.hooks & hookOf(finished)) !== 0), nowMs)
     else this.#move(slot, DELAYED, 0, nowMs + delayMs)
     if (isFailure && !lease[3]) table.setInt(slot, TRIES, table.int(slot, TRIES) + 1)
     this.store(slot, (isFailure || kind === 'done') && !lease[3] ? note : undefined)
+    if (lease[6]) this.#hideOrDrop(slot)
   }
 
   /** A running job is cancelled when its lease ends. Returns false if the job is done or has failed. */

@@ -70,6 +70,7 @@ export class QueueStore {
   #tailItems: number
   #uncoveredItems = 0
   #hasWarnedOfHeader = false
+  #isOpening = true
   #checkpoint: { from: number; slot: number } | undefined
 
   private constructor(log: QueueLog, port: StorePort, replay: QueueReplay) {
@@ -81,6 +82,7 @@ export class QueueStore {
     this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
     this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs())
+    this.state.hooks = head.hooks ?? 0
     this.records = replay.records
     this.lookup = new JobLookup(log, replay.records)
     this.#duplicates = replay.duplicates
@@ -100,10 +102,7 @@ export class QueueStore {
     if (log.first > Math.max(replay.head.cleanedTo, replay.head.replayFrom))
       store.#reportDamage(replay.head.cleanedTo, log.first)
     await store.catchUp(false)
-    // The earlier service may have handed this job out before it wrote the next entry.
-    const { offer, offered, state } = store
-    const slot = offered?.isValid ? state.table.slotOf(offered.job) : -1
-    if (offer !== null && slot >= 0) state.start(slot, [...offer, false], port.clock.dateMs())
+    store.#isOpening = false
     return store
   }
 
@@ -149,11 +148,14 @@ export class QueueStore {
     // A successor that lacks the entry in flight must come to the same decision.
     if (this.#writing !== undefined && (this.#writing.freedIds.has(job.idHash[0]) || state.find(job.idHash) >= 0))
       return false
-    if (this.#writing !== undefined && isOverdue(job)) return false
+    if (this.#writing !== undefined && (isOverdue(job) || job.schedule !== undefined)) return false
     const slot = state.admit(job, nowMs)
     if (stored[2] !== null && slot >= 0) this.#checkHeader(stored[0], headers)
     // A successor must be able to start the job in the last entry's state.
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
+    // The earlier service may have handed this job out before it wrote the next entry, and before a later record replaced it.
+    if (this.#isOpening && this.offer !== null && this.offered.isValid && this.offered.job === job.number)
+      state.start(slot, [...this.offer, false], nowMs)
     if (slot < 0) this.#duplicates.add(job.number)
     else this.lookup.onAdmitted(state.table, slot, record, isKept ? stored : undefined)
     return true
@@ -257,12 +259,28 @@ export class QueueStore {
       ]
       if (note !== undefined) row[6] = note
       if (copies.has(number)) row[7] = copies.get(number)
+      const durationMs = row[7] && table.durationMsOf(slot)
+      if (durationMs !== undefined) row[8] = durationMs
       rows.push(row)
     }
-    const { startedMs, given: settings } = state
+    const { startedMs, given: settings, hooks } = state
     const [replayFrom, jobs] = [this.#replayFrom, table.size]
     const batch = encodeEntry(
-      { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, part, rows, removed, duplicates },
+      {
+        seen,
+        cleanedTo,
+        logBytes,
+        replayFrom,
+        jobs,
+        startedMs,
+        settings,
+        offer,
+        hooks,
+        part,
+        rows,
+        removed,
+        duplicates,
+      },
       this.#port.clock.dateMs(),
     )
     this.#writing = changes
@@ -311,9 +329,10 @@ export class QueueStore {
 
   /** Frees the memory of a backlog that has gone. Call it only between turns. */
   maybeShrink(): void {
-    const { table, given, startedMs } = this.state
+    const { table, given, startedMs, hooks } = this.state
     if (!table.isSparse || this.#checkpoint !== undefined || this.hasChanges) return
     this.state = new QueueState(table.compacted(), given, startedMs, this.#port.clock.dateMs())
+    this.state.hooks = hooks
     this.lookup.onCompacted(table, this.state.table)
   }
 }

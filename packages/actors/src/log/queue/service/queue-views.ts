@@ -5,18 +5,52 @@ import {
   JOB_STATES,
   type JobNote,
   type JobRecord,
+  type JobState,
   type QueueOperation,
   type SentJob,
   type SentStatus,
 } from '../../common/queue.js'
 import type { JobLookup } from './job-lookup.js'
-import { DONE, type JobTable, NOTE_AT, NUMBER, RUNNING, TIME_MS, TRIES, WAITING } from './job-table.js'
+import { DONE, type JobTable, NOTE_AT, NUMBER, RUNNING, TENANT, TIME_MS, TRIES, WAITING } from './job-table.js'
 
 /** The limit on the inputs and notes in one answer, unless it has only one job. */
 export const ANSWER_BYTES = 8 * 1024 * 1024
 
 /** Copies a view, or a thread would be sent its whole buffer. */
 const own = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+
+/** The slots of the jobs beyond `after`, by rising or falling number. It takes a pass over the table. Large jobs shorten the page. */
+export function pageOf(
+  table: JobTable,
+  { state: name, limit, after, tenant }: Omit<QueueOperation<'list'>, 'op'>,
+  sign: 1 | -1,
+  bytesOf = (slot: number): number => table.bytesOf(slot),
+): number[] {
+  const first = name === 'unfinished' ? WAITING : JOB_STATES.indexOf(name)
+  const last = name === 'unfinished' ? RUNNING : first
+  const tenantIndex = tenant == null ? undefined : table.indexOfTenant(tenant)
+  const rankOf = (slot: number): number => sign * table.double(slot, NUMBER)
+  const rankMin = after === null ? Number.NEGATIVE_INFINITY : sign * after
+  // The heap's first slot is the last of the page. Slots are roughly in the order of their numbers, so few enter it.
+  const chosen = new Heap<number>((slot) => -rankOf(slot))
+  for (let index = 0; index < table.slotsEnd; index++) {
+    const slot = sign > 0 ? index : table.slotsEnd - 1 - index
+    const state = table.stateOf(slot)
+    if (state < first || state > last || rankOf(slot) <= rankMin) continue
+    if (chosen.size === limit && rankOf(slot) > rankOf(chosen.first!)) continue
+    if (table.isHidden(slot) || (tenantIndex !== undefined && table.int(slot, TENANT) !== tenantIndex)) continue
+    chosen.push(slot)
+    if (chosen.size > limit) chosen.take()
+  }
+  const page: number[] = []
+  let bytes = 0
+  for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
+    bytes += bytesOf(slot)
+    if (bytes > ANSWER_BYTES && page.length > 0) break
+    page.push(slot)
+  }
+  return page
+}
 
 /** The table must not change until the returned promises have settled. */
 export class QueueViews {
@@ -32,7 +66,7 @@ export class QueueViews {
 
   /** Resolves to null for slot -1. */
   async job(slot: number, hasRecord = true): Promise<SentJob | null> {
-    return slot < 0 ? null : (await this.#jobs([slot], hasRecord))[0]
+    return slot < 0 ? null : (await this.jobs([slot], hasRecord))[0]
   }
 
   /** Like `job` without the record, if that needs no read. */
@@ -41,7 +75,7 @@ export class QueueViews {
     return note === undefined ? undefined : this.#describe(slot, null, note)
   }
 
-  async #jobs(slots: readonly number[], hasRecords: boolean): Promise<SentJob[]> {
+  async jobs(slots: readonly number[], hasRecords: boolean): Promise<SentJob[]> {
     const records = hasRecords ? await this.#lookup.recordsOf(this.#table, slots) : []
     const notes = await this.#lookup.notesOf(this.#table, slots)
     return slots.map((slot, index) => this.#describe(slot, records[index] ?? null, notes[index]))
@@ -50,7 +84,7 @@ export class QueueViews {
   #describe(slot: number, record: JobRecord | null, note: JobNote): SentJob {
     const table = this.#table
     const [job, state] = [table.double(slot, NUMBER), table.stateOf(slot)]
-    return {
+    const sent: SentJob = {
       job,
       state: JOB_STATES[state],
       attempts: table.int(slot, TRIES) + Number(state === RUNNING || state === DONE),
@@ -62,33 +96,15 @@ export class QueueViews {
       isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
       isCancelling: table.leases.get(job)?.[3] === true,
     }
+    if (state === RUNNING && table.hasLostId(slot)) sent.isSuperseded = true
+    const durationMs = record === null ? undefined : table.durationMsOf(slot)
+    if (durationMs !== undefined) sent.durationMs = durationMs
+    return sent
   }
 
-  async list({ state: name, limit, after }: QueueOperation<'list'>): Promise<SentJob[]> {
-    const table = this.#table
-    const first = name === 'unfinished' ? WAITING : JOB_STATES.indexOf(name)
-    const last = name === 'unfinished' ? RUNNING : first
-    const sign = first >= DONE ? -1 : 1
-    const rankOf = (slot: number): number => sign * table.double(slot, NUMBER)
-    const rankMin = after === null ? Number.NEGATIVE_INFINITY : sign * after
-    // The heap's first slot is the last of the list. Slots are roughly in the order of their numbers, so few enter it.
-    const chosen = new Heap<number>((slot) => -rankOf(slot))
-    for (let index = 0; index < table.slotsEnd; index++) {
-      const slot = sign > 0 ? index : table.slotsEnd - 1 - index
-      const state = table.stateOf(slot)
-      if (state < first || state > last || rankOf(slot) <= rankMin) continue
-      if (chosen.size === limit && rankOf(slot) > rankOf(chosen.first!)) continue
-      chosen.push(slot)
-      if (chosen.size > limit) chosen.take()
-    }
-    const listed: number[] = []
-    let bytes = 0
-    for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
-      bytes += table.bytesOf(slot)
-      if (bytes > ANSWER_BYTES && listed.length > 0) break
-      listed.push(slot)
-    }
-    return this.#jobs(listed, true)
+  list(request: QueueOperation<'list'>): Promise<SentJob[]> {
+    const isFinished = JOB_STATES.indexOf(request.state as JobState) >= DONE
+    return this.jobs(pageOf(this.#table, request, isFinished ? -1 : 1), true)
   }
 
   async oldestRunning(): Promise<SentStatus['oldestRunning']> {

@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { fullQueueRemedy, JOBS_MAX } from '../../common/queue.js'
+import type { QueueState } from './queue-state.js'
 import type { QueueStore } from './queue-store.js'
 
 /** The `QueueStore.fill` at which the first warning is given. */
@@ -13,11 +14,13 @@ export const noRoomError = (topic: string): WalrusError =>
     `the disk is full, and queue ${topic} has used up its reserve; free some space, then try again`,
   )
 
-/** Warns when a queue runs out of room in its index, or on its disk. */
+/** Warns when a queue runs out of room in its index or on its disk, and when it first drops a failed job early. */
 export class QueueWarnings {
   readonly #topic: string
   readonly #warn: (message: string) => void
   #warnedFill = 0
+  #hasWarnedOfDrop = false
+  #hasWarnedOfNotice = false
   /** By message. */
   readonly #warnedMs = new Map<string, number>()
 
@@ -29,6 +32,7 @@ export class QueueWarnings {
   /** Call after each turn. */
   check(store: QueueStore, nowMs: number): void {
     this.#checkIndex(store)
+    this.#checkDrops(store.state)
     if (store.room.isShort) this.#onDiskFull(store, nowMs)
   }
 
@@ -41,6 +45,22 @@ export class QueueWarnings {
     this.#warn(
       `queue ${this.#topic} has ${state.table.size} jobs; its index is ${limit}. ${fullQueueRemedy(this.#topic)}`,
     )
+  }
+
+  #checkDrops({ droppedBy, hasDroppedNotice, settings }: QueueState): void {
+    if (droppedBy !== undefined && !this.#hasWarnedOfDrop) {
+      this.#hasWarnedOfDrop = true
+      const remedy = droppedBy === 'keepMax' ? 'set keepFailedMax' : 'raise it'
+      this.#warn(
+        `queue ${this.#topic} has dropped a failed job early, because ${droppedBy} is ${settings[droppedBy]}; to keep more of them, ${remedy}. Further drops are not reported`,
+      )
+    }
+    if (hasDroppedNotice && !this.#hasWarnedOfNotice) {
+      this.#hasWarnedOfNotice = true
+      this.#warn(
+        `queue ${this.#topic} has given up calling onFailed for a job, because the hook is too far behind or keeps ending its worker; make the hook quick, and check the workers' output`,
+      )
+    }
   }
 
   #onDiskFull({ room }: QueueStore, nowMs: number): void {

@@ -13,6 +13,7 @@ import {
   type TakeReply,
   TIMED_OUT,
 } from '../../common/queue.js'
+import { JobNotices } from './job-notices.js'
 import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS } from './job-table.js'
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
@@ -33,6 +34,7 @@ const UNCONFIRMED_BUSY_TICKS = 10
 const BUSY_TAKE_TICKS = 5
 /** How many workers that have left are remembered, because their last requests may arrive late. */
 const LEFT_MAX = 1024
+const NO_JOBS: readonly number[] = []
 const BLOCKED_ERROR = 'WalrusError: HANDLER_TIMEOUT: the job blocked its thread for longer than timeoutMs'
 
 export interface Call<Op extends QueueOp = QueueOp> {
@@ -47,6 +49,8 @@ export interface Take {
   reply: TakeReply
   /** The numbers of the jobs for the reply. */
   granted: number[]
+  /** The same for its notices. */
+  noticed: readonly number[]
   bytes: number
   /** The checks for which it has waited while its worker had jobs. */
   ticks: number
@@ -77,6 +81,7 @@ interface Worker {
   granted: readonly number[]
   /** See `TakeRequest`. */
   knowsBlocks: boolean
+  hooks: number
 }
 
 /**
@@ -86,6 +91,7 @@ interface Worker {
  * most once for each.
  */
 export class QueueWorkers {
+  readonly notices: JobNotices
   readonly #store: { readonly state: QueueState }
   readonly #port: Pick<QueuePort, 'clock' | 'isGone' | 'claimTicks'>
   readonly #workers = new Map<number, Worker>()
@@ -102,6 +108,7 @@ export class QueueWorkers {
   ) {
     this.#store = store
     this.#port = port
+    this.notices = new JobNotices(store, nowMs)
     for (const [job, [id, process, sequence]] of store.state.table.leases) {
       const worker = this.#workerOf(id, process)
       worker.jobs.set(job, null)
@@ -137,6 +144,7 @@ export class QueueWorkers {
       ticksSinceGrant: 0,
       granted: [],
       knowsBlocks: true,
+      hooks: 0,
     }
     worker.process = process
     worker.ticksLeft = SILENT_TICKS_MAX
@@ -169,10 +177,12 @@ export class QueueWorkers {
     const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0, knowsBlocks: true }
     const isSpent = sequence <= Math.max(worker.grantedAt, worker.wokenAt) || lost.length > 0
     const bytes = isSpent ? ANSWER_BYTES : 0
-    worker.take = { call, reply, granted: [], bytes, ticks: 0, takesSuspect, isOver: isSpent }
+    worker.take = { call, reply, granted: [], noticed: NO_JOBS, bytes, ticks: 0, takesSuspect, isOver: isSpent }
     worker.sequence = sequence
     worker.parallel = parallel
     worker.knowsBlocks = knowsBlocks === true
+    worker.hooks = call.request.hooks ?? 0
+    if (worker.hooks !== 0) this.notices.want(worker.hooks)
   }
 
   #markBeside(job: number): void {
@@ -224,10 +234,15 @@ export class QueueWorkers {
     state.end(slot, 'release', nowMs)
   }
 
-  report({ worker: id, outcomes, progress }: QueueOperation<'report'>, nowMs: number): void {
+  report(
+    { worker: id, outcomes, progress, hooks, heard }: QueueOperation<'report'>,
+    nowMs: number,
+  ): QueueAnswer<'report'> {
     const worker = this.#workers.get(id)
-    if (worker === undefined) return
+    if (heard) for (const notice of heard) this.notices.confirm(notice)
+    if (worker === undefined) return hooks ? [] : null
     const { state } = this.#store
+    if (hooks) this.notices.want(hooks)
     worker.ticksLeft = SILENT_TICKS_MAX
     for (const [job, value] of progress) if (worker.jobs.has(job)) worker.jobs.set(job, new Uint8Array(value))
     for (const [job, sequence, kind, delayMs, note, mark, blame] of outcomes) {
@@ -239,7 +254,12 @@ export class QueueWorkers {
       if (isOwn && kind === 'release' && blame === 'crash') this.#end(worker, job, 'crash', nowMs)
       else if (isOwn && kind === 'release') this.#release(job, blame, nowMs)
       else state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
+      if (hooks) this.notices.onOutcome(job, id, sequence, hooks, nowMs)
     }
+    if (!hooks) return null
+    return outcomes
+      .map(([job, sequence]) => this.notices.ownNotice(job, id, sequence))
+      .filter((own) => own !== undefined)
   }
 
   wake({ worker: id, sequence }: QueueOperation<'wake'>): void {
@@ -291,6 +311,7 @@ export class QueueWorkers {
   #remove(worker: Worker, kind: 'crash' | 'release', nowMs: number): void {
     for (const job of lastFirst(worker)) this.#end(worker, job, kind, nowMs)
     this.#workers.delete(worker.id)
+    this.notices.leave(worker.id)
     worker.take?.call.resolve(null)
     worker.beat?.resolve(null)
   }
@@ -395,6 +416,17 @@ export class QueueWorkers {
     }
   }
 
+  /** Call after `grant`. A paused queue delivers notices too. */
+  deliverNotices(mayDeliver: boolean, nowMs: number): void {
+    let hooks = 0
+    for (const worker of this.#workers.values()) hooks |= worker.hooks
+    this.notices.advance(hooks, nowMs)
+    if (hooks === 0 || !mayDeliver) return
+    for (const { id, take, hooks } of this.#workers.values())
+      if (take !== undefined && hooks !== 0)
+        take.noticed = this.notices.deliver(id, hooks, ANSWER_BYTES - take.bytes, nowMs)
+  }
+
   /** Removes and returns the takes that have news. */
   takeAnswered(): Take[] {
     const hasSuspects = this.#hasSuspects
@@ -402,8 +434,9 @@ export class QueueWorkers {
     for (const worker of this.#workers.values()) {
       const { take } = worker
       if (take === undefined) continue
-      const { reply, granted, isOver, call } = take
-      const hasNews = granted.length + reply.cancelled.length > 0 || hasSuspects !== call.request.knowsSuspects
+      const { reply, granted, noticed, isOver, call } = take
+      const hasNews =
+        granted.length + noticed.length + reply.cancelled.length > 0 || hasSuspects !== call.request.knowsSuspects
       // A `wake` may have gone to an earlier service, so the first take never waits.
       if (!hasNews && !isOver && !reply.isFirst) continue
       reply.hasSuspects = hasSuspects

@@ -1,0 +1,73 @@
+// Groups and retries failed jobs, a page at a time, so that neither stalls the queue.
+
+import type { FailureGroup, JobNote, QueueAnswer, QueueOperation } from '../../common/queue.js'
+import type { JobLookup } from './job-lookup.js'
+import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
+import type { QueueState } from './queue-state.js'
+import { pageOf } from './queue-views.js'
+
+const GROUP_LENGTH_MAX = 200
+/** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
+const PARTICULAR = /(?<![^\s"'(=])(?<!\b(?:HTTP|status|code):? (?=\d{3}\b))[^\s"'()=]*[\d@][^\s"'(),;]*/gi
+const DAMAGED = 'the error is damaged'
+
+const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[0] : DAMAGED)
+
+/** What errors of the same kind have in common. */
+export const groupOf = (error: string): string =>
+  error.slice(0, GROUP_LENGTH_MAX).split('\n', 1)[0].replace(PARTICULAR, '…').toWellFormed()
+
+function failedPage(table: JobTable, { limit, after, tenant }: Omit<QueueOperation<'failures'>, 'op'>): number[] {
+  return pageOf(table, { state: 'failed', limit, after, tenant }, 1, (slot) => table.int(slot, NOTE_BYTES))
+}
+
+const endOf = (table: JobTable, page: number[]): number | null =>
+  page.length === 0 ? null : table.double(page.at(-1)!, NUMBER)
+
+export async function groupFailures(
+  table: JobTable,
+  lookup: JobLookup,
+  request: QueueOperation<'failures'>,
+): Promise<QueueAnswer<'failures'>> {
+  const page = failedPage(table, request)
+  const groups = new Map<string, FailureGroup>()
+  for (const [index, note] of (await lookup.notesOf(table, page)).entries()) {
+    const [error, timeMs] = [errorOf(note), table.double(page[index], TIME_MS)]
+    const group = groupOf(error)
+    const known = groups.get(group) ?? { group, count: 0, firstMs: timeMs, lastMs: timeMs, error, id: null }
+    if (known.count++ === 0) {
+      groups.set(group, known)
+      known.id = (await lookup.recordsOf(table, [page[index]]))[0]?.[0] ?? null
+    }
+    known.firstMs = Math.min(known.firstMs, timeMs)
+    known.lastMs = Math.max(known.lastMs, timeMs)
+  }
+  return { groups: [...groups.values()], after: endOf(table, page) }
+}
+
+/** Call it only within a turn. If it rejects, it has changed nothing. */
+export async function retryFailures(
+  state: QueueState,
+  lookup: JobLookup,
+  request: QueueOperation<'retryAll'>,
+  nowMs: number,
+): Promise<QueueAnswer<'retryAll'>> {
+  const { table, changes } = state
+  const { before, countedMs, error, group } = request
+  // The entry with its error shows when a job has failed, whatever the clock says. Only a copy of the job moves that error.
+  const hadFailed = (slot: number): boolean => {
+    const noteAt = table.double(slot, NOTE_AT)
+    if (changes.jobs.get(table.double(slot, NUMBER)) !== undefined) return false
+    return noteAt < before || (noteAt === table.double(slot, RECORD_AT) && table.double(slot, TIME_MS) < countedMs)
+  }
+  const page = failedPage(table, request)
+  let slots = page.filter(hadFailed)
+  if (error != null || group != null) {
+    const errors = (await lookup.notesOf(table, slots)).map(errorOf)
+    slots = slots.filter(
+      (_, at) => errors[at].includes(error ?? '') && (group == null || groupOf(errors[at]) === group),
+    )
+  }
+  for (const slot of slots) state.retry(slot, nowMs)
+  return { count: slots.length, after: endOf(table, page) }
+}
