@@ -2,6 +2,7 @@ packages:
   - packages/*
   - bench
   - examples
+  - examples/nest
   - examples/pino-transport
   - examples/read-model
   - examples/webhooks
