@@ -1,6 +1,7 @@
 import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import { type Clock, type Remote, systemErrorCode, type Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
+import { needsRelease } from '../metadata/features.js'
 import { type NodeCalls, POLLS_MAX } from '../net/calls/node-calls.js'
 import type { Hello } from '../net/wire/messages.js'
 import type { PartitionRef } from './leader-cache.js'
@@ -129,7 +130,10 @@ export class QueueCalls {
   ): Promise<unknown> {
     const { op, topic, createdMs } = request
     const options = { what: `a call of queue ${topic}`, isChange: isQueueChange(request), timeoutMs }
-    const attempt: Attempt = (leader, _key, features, via) => needingQueues(send(leader, via), features)
+    const attempt: Attempt = (leader, _key, features, via) =>
+      op === 'useRevisions' && !features.includes('revised-jobs')
+        ? Promise.reject(tooOldError(needsRelease('revised-jobs'), undefined))
+        : needingQueues(send(leader, via), features)
     // A heartbeat must not wait behind records.
     return this.#callLeader({ topic, createdMs, partition: 0 }, attempt, options, op !== 'beat')
   }

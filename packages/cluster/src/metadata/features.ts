@@ -39,6 +39,8 @@ export function featureRefusal({ nodes, features }: Catalog, feature: Feature): 
   const flag = FLAGS[feature]
   const older = [...nodes].filter(([, entry]) => !(flag ? entry[flag] : entry.features?.includes(feature)))
   if (older.length === 0) return undefined
-  const { what, since } = FEATURES[feature]
-  return `${what} need all nodes to run walrus ${since} or later; upgrade or remove node ${older.map(([id]) => id).join(' and ')}`
+  return `${needsRelease(feature)}; upgrade or remove node ${older.map(([id]) => id).join(' and ')}`
 }
+
+export const needsRelease = (feature: Feature): string =>
+  `${FEATURES[feature].what} need all nodes to run walrus ${FEATURES[feature].since} or later`

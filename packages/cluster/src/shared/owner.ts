@@ -1,18 +1,20 @@
 import type { DistantPartition } from '@walrus-log/actors'
 import type { LogEvent } from '@walrus-log/actors/internal/log/common/events.js'
+import type { QueueFeature } from '@walrus-log/actors/internal/log/common/options.js'
 import type { RelayReply } from '@walrus-log/actors/internal/log/common/relay.js'
 import type { OwnerState } from '@walrus-log/actors/internal/log/common/sharing.js'
 import { type OwnedLog, type OwnerHooks, readHello } from '@walrus-log/actors/internal/log/raw/served-log.js'
-import { type DirectoryLock, encodeError, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
+import { type DirectoryLock, encodeError, FEATURES, isFaultOfProcess, type Timer, WalrusError } from '@walrus-log/core'
 import { Relays } from '../relay/relays.js'
 import { OwnerGroups } from './owner-groups.js'
 import {
   commonVersion,
+  FEATURE_VERSIONS,
   isGreeting,
+  needsUpgradeError,
   PROCESSES_MAX,
   processIdOf,
-  QUEUE_VERSIONS,
-  queuesNeedUpgradeError,
+  type SharedLogVersions,
   VERSIONS,
   type Welcome,
   YIELD,
@@ -61,7 +63,8 @@ export class Owner implements SessionOwner {
   readonly #channels = new Map<Channel, OwnerSession | undefined>()
   readonly #relays: Relays
   #own: OwnerSession | undefined
-  #versions = VERSIONS
+  /** The newest feature in use. Processes that lack it are refused. */
+  #feature: QueueFeature | undefined
   #wasPreferred = false
   #stopListening: (() => void) | undefined
   #statsTimer: Timer | undefined
@@ -104,11 +107,7 @@ export class Owner implements SessionOwner {
         onEvent: (event) => this.#onEvent(event),
         onFailed: (error) => this.#onFailure(error),
         isAlive: (process) => this.#isAlive(process),
-        beginQueues: () => {
-          if (this.#versions === QUEUE_VERSIONS) return
-          if (this.#sessions().some(lacksQueues) || this.#machine.hasOlderProcess?.()) throw queuesNeedUpgradeError()
-          this.#versions = QUEUE_VERSIONS
-        },
+        beginFeature: (feature) => this.#beginFeature(feature),
         onTopicChanged: (topic) => {
           // It may have been deleted.
           this.fenceRelay(topic, null)
@@ -121,11 +120,11 @@ export class Owner implements SessionOwner {
       this.#release()
       return { reason: 'failed', error }
     }
-    if (await log.usesQueues()) {
-      this.#versions = QUEUE_VERSIONS
-      // These have connected while the files were being opened. They are refused when they connect again.
-      for (const [channel, session] of [...this.#channels]) if (session && lacksQueues(session)) channel.close()
-    }
+    for (const feature of ['queues', 'revised-jobs'] as const)
+      if (await log.usesFeature(feature)) this.#feature = feature
+    // These have connected while the files were being opened. They are refused when they connect again.
+    for (const [channel, session] of [...this.#channels])
+      if (session && session.version < this.#versions[0]) channel.close()
     this.log = log
     this.#relays.measure(log.pools)
     this.#onOpened(log)
@@ -142,6 +141,18 @@ export class Owner implements SessionOwner {
     } finally {
       this.#release()
     }
+  }
+
+  get #versions(): SharedLogVersions {
+    return this.#feature === undefined ? VERSIONS : [FEATURE_VERSIONS[this.#feature], VERSIONS[1]]
+  }
+
+  #beginFeature(feature: QueueFeature): void {
+    const versionMin = FEATURE_VERSIONS[feature]
+    if (this.#versions[0] >= versionMin) return
+    if (this.#sessions().some(({ version }) => version < versionMin) || this.#machine.hasOlderProcess?.(feature))
+      throw needsUpgradeError(feature)
+    this.#feature = feature
   }
 
   #isAlive(process: number): boolean {
@@ -195,7 +206,9 @@ export class Owner implements SessionOwner {
       const { pid } = this.#machine
       const version = isGreeting(greeting) ? commonVersion(greeting.versions, this.#versions) : undefined
       if (version === undefined || !isGreeting(greeting)) {
-        channel.send({ versions: this.#versions, pid } satisfies Welcome)
+        const lacksFeature = isGreeting(greeting) && commonVersion(greeting.versions) !== undefined
+        const refusal = lacksFeature && { refusal: encodeError(tooOld(this.#feature!)) }
+        channel.send({ versions: this.#versions, pid, ...refusal } satisfies Welcome)
         return channel.close()
       }
       if (this.#sessions().length >= PROCESSES_MAX) {
@@ -316,7 +329,11 @@ export class Owner implements SessionOwner {
   }
 }
 
-const lacksQueues = ({ version }: OwnerSession): boolean => version < QUEUE_VERSIONS[0]
+const tooOld = (feature: QueueFeature): WalrusError =>
+  new WalrusError(
+    'FORMAT_VERSION',
+    `the shared log uses features that this release lacks (${feature}); run walrus ${FEATURES[feature].since} or later`,
+  )
 
 const tooMany = (): WalrusError =>
   new WalrusError(

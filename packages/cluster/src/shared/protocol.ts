@@ -11,12 +11,14 @@
 // Two releases share a log during a deploy. So add a version for every change, and keep speaking that of the last release.
 
 import type { Attendance, DistantMember, DistantPartition } from '@walrus-log/actors'
+import type { QueueFeature } from '@walrus-log/actors/internal/log/common/options.js'
 import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
 import type { OwnerState, OwnerUpdate } from '@walrus-log/actors/internal/log/common/sharing.js'
 import type { ServedCalls } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import {
   type EncodedError,
+  FEATURES,
   type GroupAnswer,
   type GroupChange,
   type GroupCursors,
@@ -28,15 +30,17 @@ import {
 
 export type SharedLogVersions = readonly [min: number, max: number]
 
-export const VERSIONS: SharedLogVersions = [1, 2]
-/** The versions of a log that uses queues. A process of version 1 could not open its files. */
-export const QUEUE_VERSIONS: SharedLogVersions = [2, VERSIONS[1]]
+export const VERSIONS: SharedLogVersions = [1, 3]
+/** The first version of the releases that support each feature. Older processes could not open the files of a log that uses it. */
+export const FEATURE_VERSIONS: Record<QueueFeature, number> = { queues: 2, 'revised-jobs': 3 }
 
-export const queuesNeedUpgradeError = (): WalrusError =>
-  new WalrusError(
+export function needsUpgradeError(feature: QueueFeature): WalrusError {
+  const { what, since } = FEATURES[feature]
+  return new WalrusError(
     'UNKNOWN_MESSAGE',
-    'queues need all processes of the shared log to run walrus 0.7.0 or later; finish the deploy of this release, or stop the older processes, before you create the first queue',
+    `${what} need all processes of the shared log to run walrus ${since} or later; finish the deploy of this release, or stop the older processes, before you use them`,
   )
+}
 
 /** The limit on a connection's first frame. It has room for the ids of all members that a coordinator admits. */
 export const GREETING_BYTES_MAX = 128 * 1024

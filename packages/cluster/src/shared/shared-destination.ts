@@ -19,7 +19,7 @@ import { LOST, type OwnerLink } from './election.js'
 import { HostMirror } from './host-mirror.js'
 import { NO_TIMEOUT, type OwnerCallOptions, OwnerClient } from './owner-client.js'
 import { OwnerUpdates } from './owner-updates.js'
-import { QUEUE_VERSIONS, queuesNeedUpgradeError } from './protocol.js'
+import { FEATURE_VERSIONS, needsUpgradeError } from './protocol.js'
 import type { SharedMachine } from './shared-machine.js'
 
 export interface SharedDestinationOptions {
@@ -134,8 +134,8 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
     openTopic(name, request, create = true) {
       const options = mayChangeTopic(name, request, create) ? repeatable(`opening topic ${name}`) : about(name)
       const send = ({ calls, version }: OwnerLink) =>
-        request.owner === 'queue' && version < QUEUE_VERSIONS[0]
-          ? Promise.reject(queuesNeedUpgradeError())
+        request.owner === 'queue' && version < FEATURE_VERSIONS.queues
+          ? Promise.reject(needsUpgradeError('queues'))
           : calls.ask(undefined, 'openTopic', name, request, create, durability)
       return changeTopic(options, name, send, ({ config }) => config.durability === 'store')
     },
@@ -204,10 +204,11 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
       if (request.op === 'take' || request.op === 'beat') return poll(request)
       if (request.op === 'leave') for (const open of polls) if (open.worker === request.worker) polls.delete(open)
       const what = `a call of queue ${request.topic}`
-      return client.ask(
-        isQueuePoll(request) ? NO_TIMEOUT : isQueueChange(request) ? repeatable(what) : { what },
-        'queue',
-        request,
+      const options = isQueuePoll(request) ? NO_TIMEOUT : isQueueChange(request) ? repeatable(what) : { what }
+      return client.repeat(options, ({ calls, version }) =>
+        request.op === 'useRevisions' && version < FEATURE_VERSIONS['revised-jobs']
+          ? Promise.reject(needsUpgradeError('revised-jobs'))
+          : calls.ask(undefined, 'queue', request),
       )
     },
     async relay(partition, request) {

@@ -20,6 +20,7 @@ import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/c
 import { canLoadParts, readHello, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import {
   type DirectoryLock,
+  FEATURES,
   fileIdOf,
   freeOwnBytes,
   giveToFileOwner,
@@ -123,7 +124,7 @@ export function machineOf(data: SharedLogData): SharedMachine {
       renew()
     },
     isDeclared: (mirroring) => SharedFileLock.isHeld(path.join(folder, mirroring)),
-    hasOlderProcess: () => isSharedWithOlderRelease(sameDirectory()),
+    hasOlderProcess: (feature) => isSharedWithOlderRelease(sameDirectory(), FEATURES[feature].since),
     openLog: (hooks) => ServedLog.open(data, hooks),
     close() {
       clearInterval(renewing)

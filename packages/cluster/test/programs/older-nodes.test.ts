@@ -14,7 +14,7 @@ const GREETINGS = {
   '0.4.0': { version: 5 },
   '0.5.0': { version: 5, canPrune: true },
   '0.6.0': { version: 5, canPrune: true, features: KNOWN_FEATURES.filter((name) => FEATURES[name].since <= '0.6.0') },
-  '0.7.0': { canPrune: true, features: KNOWN_FEATURES },
+  '0.7.0': { canPrune: true, features: KNOWN_FEATURES.filter((name) => FEATURES[name].since <= '0.7.0') },
 } satisfies Record<string, Partial<Hello>>
 
 type Release = keyof typeof GREETINGS
@@ -49,6 +49,14 @@ const pause: Call = (client) =>
 const scheduleWithId: Call = (client) => client.schedule({ ...topic, items: [{ name: 'id' }] } as never)
 const openQueue: Call = (client) => client.openTopic('t', { owner: 'queue' })
 const countJobs: Call = (client) => client.queue({ ...topic, op: 'counts' } as never)
+
+test('a leader of 0.7.0 is not asked to record the feature revised-jobs', async () => {
+  const use: Call = (client) => client.queue({ ...topic, op: 'useRevisions' })
+  expect(await failureOf('0.7.0', use)).toMatchObject({
+    code: 'UNKNOWN_MESSAGE',
+    message: expect.stringMatching(/keepFailedMax need all nodes to run walrus 0.8.0 or later; upgrade all nodes$/),
+  })
+})
 
 test.each<[string, Call, WalrusErrorCode, Release, Release, string]>([
   ['a pause', pause, 'INVALID_ARGUMENT', '0.4.0', '0.5.0', 'the group coordinator is too old for this'],

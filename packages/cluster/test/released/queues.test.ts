@@ -1,36 +1,17 @@
 // Checks that 0.6.0 and a log with queues keep apart. `npm run test:deep` builds 0.6.0, and passes its location in an environment variable.
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createInterface } from 'node:readline'
-import { pathToFileURL } from 'node:url'
 import type { OpenOptions } from '@walrus-log/actors'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { openLog } from '../../../actors/test/log/fixture.js'
 import { memoryServer } from '../../../store/test/support/memory-server.js'
 import { kill, openShared } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
+import { openWith } from './open-with-release.js'
 
 const EARLIER = process.env['WALRUS_BUILD_BEFORE_QUEUES']
 
-const OPEN = `
-  const [entry, directory, options] = process.argv.slice(1)
-  const open = async ({ Walrus }) => {
-    const walrus = await Walrus.open(directory, JSON.parse(options))
-    process.stdin.on('end', () => walrus.close()).resume()
-    if (JSON.parse(options).readOnly) await walrus.topic('jobs')
-    return 'open'
-  }
-  import(entry).then(open).catch((error) => error.message).then(console.log)`
-
-async function openWithRelease(directory: string, options: OpenOptions = {}) {
-  const words = ['-e', OPEN, pathToFileURL(`${EARLIER}/dist/index.js`).href, directory, JSON.stringify(options)]
-  const child = spawn(process.execPath, words, { stdio: ['pipe', 'pipe', 'inherit'] })
-  onTestFinished(() => kill(child))
-  const [outcome] = await once(createInterface(child.stdout), 'line')
-  return { outcome, child, close: () => Promise.all([once(child, 'exit'), child.stdin.end()]) }
-}
+const openWithRelease = (directory: string, options?: OpenOptions) => openWith(EARLIER!, directory, options)
 
 describe.runIf(EARLIER !== undefined)('0.6.0', () => {
   test('refuses a directory, a backup and a bucket with a queue', async () => {

@@ -12,9 +12,10 @@ export const LOCK_FILE = 'LOCK'
 export const SHARED_FOLDER = '.shared'
 const OWNER_FILE = 'owner'
 const WHOLE_FILE = { start: 0, length: 0 }
-/** Release 0.6.0 shares all of `LOCK`. Later ones share only its first byte, so a lock on the second shows a process of 0.6.0. */
-const FIRST_BYTE = { start: 0, length: 1 }
-const SECOND_BYTE = { start: 1, length: 1 }
+/** Release 0.6.0 shares all of `LOCK`, 0.7.0 only its first byte, and this one only its third. */
+const OWN_BYTE = { start: 2, length: 1 }
+/** The byte that only the releases before the given one lock. */
+const BYTE_BEFORE = { '0.7.0': { start: 1, length: 1 }, '0.8.0': { start: 0, length: 1 } }
 
 /** A lock on a directory, within and across processes. It lasts until `release` or the end of the process. */
 export interface DirectoryLock {
@@ -106,14 +107,14 @@ export function hasOwner(directory: string): boolean {
 }
 
 /**
- * Whether a process of 0.6.0 has the directory open as a shared log, even a frozen one. Returns false if the system cannot tell. Only the
- * owner may ask, because this takes a lock for a moment.
+ * Whether a process that is older than `release` has the directory open as a shared log, even a frozen one. Returns false if the system
+ * cannot tell. Only the owner may ask, because this takes a lock for a moment.
  */
-export function isSharedWithOlderRelease(directory: string): boolean {
+export function isSharedWithOlderRelease(directory: string, release: keyof typeof BYTE_BEFORE): boolean {
   if (!hasRangeLocks(directory)) return false
   const descriptor = openLockFile(directory)
   try {
-    return !tryLockFile(descriptor, SECOND_BYTE, true)
+    return !tryLockFile(descriptor, BYTE_BEFORE[release], true)
   } finally {
     fs.closeSync(descriptor)
   }
@@ -122,7 +123,7 @@ export function isSharedWithOlderRelease(directory: string): boolean {
 const hasRangeLocks = (directory: string): boolean => process.platform === 'linux' && !hasUnreliableLocks(directory)
 
 const share = (descriptor: number, directory: string): boolean =>
-  lock(descriptor, directory, hasRangeLocks(directory) ? FIRST_BYTE : WHOLE_FILE)
+  lock(descriptor, directory, hasRangeLocks(directory) ? OWN_BYTE : WHOLE_FILE)
 
 /** Creates and locks a file, which `release` removes. Returns undefined if it is locked. Only the holder of its lock may remove such a file. */
 export function lockTemporaryFile(file: string): DirectoryLock | undefined {

@@ -214,6 +214,9 @@ export type FilledLogOptions = z.Filled<typeof logOptions> & {
   owned?: OwnedFiles | undefined
 }
 
+/** The features that wait until all processes of a shared log support them. */
+export type QueueFeature = 'queues' | 'revised-jobs'
+
 export interface OwnedFiles {
   /** Replaces the directory's lock. */
   lock: DirectoryLock
@@ -223,8 +226,8 @@ export interface OwnedFiles {
   onFailed(error: Error): void
   /** Whether the process that made earlier requests to a queue is still alive. */
   isAlive(process: number): boolean
-  /** Called before the log's first queue is created. Throws if a process lacks queues, and otherwise keeps such processes out. */
-  beginQueues(): void
+  /** Called before the feature is recorded. Throws if a process lacks it, and otherwise keeps such processes out. */
+  beginFeature(feature: QueueFeature): void
   /** Set if the host's processes have kept the log open with its store. */
   resumption?: { isLastResort: boolean } | undefined
 }

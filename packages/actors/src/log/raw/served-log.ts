@@ -24,7 +24,7 @@ import type { DistantPartition, NamedProducer, OpenedTopic, PartitionEnds } from
 import { deletedTopicError } from '../common/errors.js'
 import type { LogEvent } from '../common/events.js'
 import { loadFileSystem } from '../common/file-system.js'
-import type { FilledLogOptions, OwnedFiles, StoreCredentials, StoreOptions } from '../common/options.js'
+import type { FilledLogOptions, OwnedFiles, QueueFeature, StoreCredentials, StoreOptions } from '../common/options.js'
 import { poolsOf } from '../common/pools.js'
 import type { QueueRequest } from '../common/queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../common/schedule.js'
@@ -36,7 +36,7 @@ import type { CoordinatorParts } from '../groups/coordinator/group-service.js'
 import type { LogHandle } from '../host/attach/log-handle.js'
 import { hostLog } from '../host/hosting.js'
 import type { HostedLog } from '../host/log-host.js'
-import { usesQueues } from '../host/services/queue-feature.js'
+import { usesFeature } from '../host/services/queue-feature.js'
 import type { Host } from '../host/writable/host.js'
 import { type DirectOwner, DirectSession, type ServedTopics } from './direct-session.js'
 import type { RawServices } from './raw-partition.js'
@@ -90,8 +90,8 @@ export interface OwnedLog {
   queue(request: QueueRequest, process: number): Promise<unknown>
   /** The process's workers lose their jobs. */
   processEnded(process: number): void
-  /** Whether the log has ever had a queue. */
-  usesQueues(): Promise<boolean>
+  /** Whether the log has recorded the feature. */
+  usesFeature(feature: QueueFeature): Promise<boolean>
   /** Whether the cursor log exists. */
   hasCursors(): Promise<boolean>
   coordinatorParts(): Promise<CoordinatorParts>
@@ -146,7 +146,7 @@ export class ServedLog implements OwnedLog {
   /** A simulation passes its own `host`. */
   static async open(data: SharedLogData, hooks: OwnerHooks, host = hostInThreads): Promise<ServedLog> {
     const { root, options, credentialsChannel } = data
-    const { mirroring, isLastResort, lock, onFailed, isAlive, beginQueues } = hooks
+    const { mirroring, isLastResort, lock, onFailed, isAlive, beginFeature } = hooks
     requireMirroring(mirroring, options)
     const topics = new Map<string, ServedTopic>()
     const onTopicChanged = (topic: string): void => {
@@ -159,7 +159,7 @@ export class ServedLog implements OwnedLog {
     if (credentialsChannel !== undefined) credentials ??= credentialsOn(credentialsChannel)
     const store = credentials === undefined ? options.store : { ...(options.store as StoreOptions), credentials }
     const resumption = mirroring === 'mirrored' ? { isLastResort } : undefined
-    const owned = { lock, onTopicChanged, onFailed, isAlive, beginQueues, resumption }
+    const owned = { lock, onTopicChanged, onFailed, isAlive, beginFeature, resumption }
     const hosted = await host(root, { ...options, store, onEvent: hooks.onEvent, owned })
     // The host's threads have loaded the same module, so this does not fail.
     return new ServedLog(hosted, await loadFileSystem((hosted.host as Host).fileSystem), hooks, topics)
@@ -243,8 +243,8 @@ export class ServedLog implements OwnedLog {
     this.#host.processEnded(process)
   }
 
-  usesQueues(): Promise<boolean> {
-    return usesQueues(this.#host)
+  usesFeature(feature: QueueFeature): Promise<boolean> {
+    return usesFeature(this.#host, feature)
   }
 
   hasCursors(): Promise<boolean> {

@@ -13,6 +13,7 @@ import { partitionKey } from '../../metadata/catalog.js'
 import { type CallSource, QUEUE_POLL_MS, type QueueCallExtras } from '../../net/calls/node-calls.js'
 import type { Caller } from '../../security/access.js'
 import { hasTopicRight, requireTopicRight } from '../../security/rights.js'
+import { useFeature } from '../features.js'
 import { BEAT_MS } from '../options.js'
 import type { Part, PartDependencies } from '../part.js'
 import { topicDeletedError } from '../topics.js'
@@ -106,6 +107,7 @@ export class QueueApi implements Part {
       const answered = services.handle(request, endPolls && this.#processOf(request, source))
       if (endPolls !== undefined) source?.onClosed.add(endPolls)
       const answer = await answered
+      if (request.op === 'useRevisions') await useFeature(this.#options, 'revised-jobs')
       if (queue.committed <= submitted && needsNewestLease(request, answer))
         await unlessAborted(signal, topics.refresh())
       signal.throwIfAborted()

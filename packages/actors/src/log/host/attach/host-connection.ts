@@ -64,7 +64,11 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
   const calls: ControlCalls = Object.assign(Object.create(control.calls), {
     fill: (request: FillRequest) => read((pool) => pool.fill(request)),
     ahead: (request: AheadRequest) => read((pool) => pool.ahead(request)),
-    queue: (request: RelayedRequest) => (client.queueRoute ?? control.calls).queue(request),
+    queue(request: RelayedRequest) {
+      // The queues' thread of a plain log cannot record a feature.
+      const needsHost = request.op === 'useRevisions' && !client.isForwarded
+      return (needsHost ? control.calls : (client.queueRoute ?? control.calls)).queue(request)
+    },
   })
   const client: LogClient = new LogClient(memory, number, calls)
   openClient(memory, number)

@@ -79,8 +79,12 @@ export async function targetConfig(
 }
 
 /** Opens the topic. Rejects with `UNKNOWN_TOPIC` if it is deleted, even if it has been created again. */
-export function openTarget({ pool, open }: HostServices, target: ScheduleTarget): Promise<TopicPlace> {
-  return open(target.topic, {}, async () => {
+export function openTarget(
+  { pool, open }: HostServices,
+  target: ScheduleTarget,
+  request: TopicRequest = {},
+): Promise<TopicPlace> {
+  return open(target.topic, request, async () => {
     if ((await pool.store.topic(target.topic)).createdMs !== target.createdMs) throw deletedTopicError(target.topic)
   })
 }

@@ -6,7 +6,7 @@
 import { CURSOR_TOPIC, systemErrorCode, type TopicConfig, type TopicRequest } from '@walrus-log/core'
 import { loadLater } from '../../../runtime/load-part.js'
 import { closedError, storeFencedError } from '../../common/errors.js'
-import type { FilledLogOptions } from '../../common/options.js'
+import type { FilledLogOptions, QueueFeature } from '../../common/options.js'
 import type { RelayedRequest } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import type { OpenStore } from '../../common/store.js'
@@ -14,7 +14,7 @@ import { requireNoStoreSettings } from '../../common/store-options.js'
 import type { GroupService } from '../../groups/coordinator/group-service.js'
 import type { HostQueues, QueueHosting } from './host-queues.js'
 import { type HostServices, openTarget, warner } from './host-services.js'
-import { usesQueues } from './queue-feature.js'
+import { usesFeature } from './queue-feature.js'
 import type { QueueThread } from './queue-thread.js'
 
 type Queues = HostQueues | QueueThread
@@ -53,13 +53,26 @@ export class LazyQueues {
 
   /** Call it before a queue is created, outside a change. */
   async recordFeature(name: string, request: TopicRequest): Promise<void> {
-    if (await usesQueues(this.#host)) return
+    if (await usesFeature(this.#host, 'queues')) return
     // A refused request must not rule out a rollback.
     if (this.#host.store === undefined) requireNoStoreSettings(request)
     await this.#services.pool.store.admitTopic(name, request)
-    this.#owned?.beginQueues()
+    await this.#record('queues')
+  }
+
+  async #record(feature: QueueFeature): Promise<void> {
+    this.#owned?.beginFeature(feature)
     await this.#host.groups.openLog()
-    await this.#services.open(CURSOR_TOPIC, { features: ['queues'] })
+    await this.#services.open(CURSOR_TOPIC, { features: [feature] })
+  }
+
+  /** The queue's own settings list the feature too, because a read-only open looks only at the topics that it reads. */
+  async #useRevisions(target: ScheduleTarget): Promise<null> {
+    const { config } = await this.#hosting.open(target)
+    if (config.features?.includes('revised-jobs')) return null
+    await this.#record('revised-jobs')
+    await openTarget(this.#services, target, { features: ['revised-jobs'] })
+    return null
   }
 
   /** See `QueueServices.handle` for `process`. */
@@ -67,6 +80,7 @@ export class LazyQueues {
     const { memory } = this.#services.client
     if (request.op !== 'leave' && memory.isFenced) throw storeFencedError()
     if (this.#isClosed) throw closedError()
+    if (request.op === 'useRevisions') return this.#useRevisions(request)
     // Only another thread can notice that a handler blocks this one.
     if (request.op === 'attend' && request.timeoutMs !== undefined && this.#canMove)
       this.#move().catch((error) => this.#hosting.onFailed("the queues' thread", error))

@@ -1,9 +1,13 @@
-// A single host records the feature `queues` before it creates its first queue. That keeps out the releases that would mishandle one.
+// A single host records the features of queues in the cursor log's settings. That keeps out the releases that would mishandle them.
 
 import { CURSOR_TOPIC, type TopicConfig } from '@walrus-log/core'
+import type { QueueFeature } from '../../common/options.js'
 
-export async function usesQueues(host: { settingsOf(name: string): Promise<TopicConfig> }): Promise<boolean> {
+export async function usesFeature(
+  host: { settingsOf(name: string): Promise<TopicConfig> },
+  feature: QueueFeature,
+): Promise<boolean> {
   // Damaged settings are reported when the cursor log is opened.
   const config = await host.settingsOf(CURSOR_TOPIC).catch(() => undefined)
-  return config?.features?.includes('queues') === true
+  return config?.features?.includes(feature) === true
 }

@@ -1,0 +1,153 @@
+// Checks which of a queue's newer calls work beside 0.7.0, and that the others keep it out. See upgrade.test.ts for how that release is built.
+
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { OpenOptions, Walrus } from '@walrus-log/actors'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { Cluster } from '#cluster/index.js'
+import { openLog } from '../../../actors/test/log/fixture.js'
+import { startWalrus } from '../../../command/test/support/walrus-command.js'
+import { memoryServer } from '../../../store/test/support/memory-server.js'
+import { NodeProcesses } from '../nodes/node-processes.js'
+import { kill, openShared } from '../shared/sharers.js'
+import { temporaryDirectory } from '../support/temporary.js'
+import { openWith } from './open-with-release.js'
+
+const EARLIER = process.env['WALRUS_EARLIER_BUILD']
+const EARLIER_NODE = { commandFile: `${EARLIER}/dist/cluster/command/main.js` }
+const LACKS = /FORMAT_VERSION.*lacks \(revised-jobs\)/
+
+const earlierBuild = (): Promise<typeof import('@walrus-log/actors') & { Cluster: typeof Cluster }> =>
+  import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
+
+const openWithRelease = (directory: string, options?: OpenOptions) => openWith(EARLIER!, directory, options)
+
+async function connect(cluster: typeof Cluster, nodes: NodeProcesses): Promise<Walrus> {
+  const walrus = await cluster.connect(nodes.addresses(), { timeoutMs: 120_000 })
+  onTestFinished(() => walrus.close())
+  return walrus
+}
+
+/** Expects each call that needs the feature to be refused, and to leave the job `kept` as the only one. */
+async function expectRefusals(walrus: Walrus, advice: RegExp): Promise<void> {
+  const queue = await walrus.queue('jobs')
+  await queue.add('first', { id: 'kept' })
+  for (const call of [
+    () => queue.add('second', { id: 'kept', replace: true }),
+    () => queue.addAll([{ input: 'other' }, { input: 'second', id: 'kept', replace: true }]),
+    () => queue.remove('kept'),
+    () => queue.add('tick', { id: 'tick', everyMs: 60_000, overlap: 'skip' }),
+    () => walrus.queue('jobs', { keepFailedMax: 1 }),
+  ]) {
+    const error = await call().catch((error) => error)
+    expect(error, `${call}`).toMatchObject({ code: 'UNKNOWN_MESSAGE', message: expect.stringMatching(advice) })
+    expect(error.message).toMatch(/replace, remove, overlap and keepFailedMax need .* walrus 0.8.0 or later/)
+  }
+  expect([await queue.list('waiting'), await queue.schedules()]).toMatchObject([[{ input: 'first' }], []])
+}
+
+describe.runIf(EARLIER !== undefined)('0.7.0', () => {
+  test('refuses a directory, a backup, a bucket and an adopted log that use the feature', async () => {
+    const [directory, backup, { store }] = [temporaryDirectory(), temporaryDirectory(), await memoryServer()]
+    const walrus = await openLog(directory, { store })
+    const queue = await walrus.queue('jobs')
+    await queue.add('first', { id: 'job' })
+    await walrus.backup(backup)
+    await queue.add('second', { id: 'job', replace: true })
+    await walrus.backup(backup)
+    await walrus.close()
+    const restored = temporaryDirectory()
+    await (await openLog(restored, { store })).close()
+    for (const [place, options] of [
+      [directory, { store }],
+      [restored, { store }],
+      [backup, {}],
+      [backup, { readOnly: true }],
+      [backup, { shared: true }],
+      [temporaryDirectory(), { store }],
+      [store.url, { store, readOnly: true }],
+    ] as const)
+      expect.soft((await openWithRelease(place, options)).outcome, JSON.stringify(options)).toMatch(LACKS)
+
+    const adopt = ['cluster', 'adopt', '--dir', backup]
+    expect((await startWalrus(adopt, EARLIER_NODE).ended).stderr).toMatch(/lacks \(revised-jobs\)/)
+    expect(await startWalrus(adopt).ended).toMatchObject({ code: 0 })
+    const nodes = new NodeProcesses()
+    await expect(nodes.start(1, { dataDir: backup, ...EARLIER_NODE })).rejects.toThrow(/lacks \(revised-jobs\)/)
+    await nodes.start(1)
+    expect((await nodes.status(1)).features).toContain('revised-jobs')
+    const client = await connect(Cluster, nodes)
+    expect(await (await client.queue('jobs')).list('waiting')).toMatchObject([{ input: 'second' }])
+    await client.close()
+  })
+
+  test('prevents the first use in a shared log as its owner and as a client, and cannot join afterwards', async () => {
+    const directory = temporaryDirectory()
+    const join = () => openWithRelease(directory, { shared: true })
+    const owner = await join()
+    const walrus = await openShared(directory)
+    await expectRefusals(walrus, /finish the deploy/)
+    await owner.close()
+    const queue = await walrus.queue('jobs')
+    const client = await join()
+    await expectRefusals(walrus, /finish the deploy/)
+    await client.close()
+    const later = await join()
+    expect(later.outcome).toBe('open')
+    await later.close()
+    await expect.poll(() => queue.remove('kept')).toBe(true)
+    expect((await join()).outcome).toMatch(LACKS)
+    await walrus.close()
+    expect((await join()).outcome).toMatch(LACKS)
+  })
+
+  test.runIf(process.platform === 'linux')('prevents the first use while it is frozen through a takeover', async () => {
+    const directory = temporaryDirectory()
+    const first = await openShared(directory)
+    const earlier = await openWithRelease(directory, { shared: true })
+    earlier.child.kill('SIGSTOP')
+    await expect.poll(() => readFileSync(`/proc/${earlier.child.pid}/status`, 'utf8')).toMatch(/State:\sT/)
+    await first.close()
+    const walrus = await openShared(directory)
+    await expectRefusals(walrus, /finish the deploy/)
+    await kill(earlier.child)
+    expect(await (await walrus.queue('jobs')).remove('kept')).toBe(true)
+    expect((await openWithRelease(directory)).outcome).toMatch(/LOCKED.*which shares it/)
+  })
+
+  test('prevents the first use in a cluster as the leader and as a member, and afterwards works only as a client', async () => {
+    const nodes = new NodeProcesses()
+    await nodes.start(1, EARLIER_NODE)
+    const walrus = await connect(Cluster, nodes)
+    await expectRefusals(walrus, /upgrade all nodes/)
+    await nodes.stop(1)
+    await nodes.start(1)
+    await nodes.start(2, { join: 1, ...EARLIER_NODE })
+    await nodes.at(1).drain(2)
+    const queue = await walrus.queue('jobs')
+    await expect.poll(() => queue.remove('kept').catch(String)).toMatch(/upgrade or remove node 2/)
+    await expectRefusals(walrus, /upgrade (all nodes|or remove node 2)/)
+    expect((await nodes.status(1)).features).not.toContain('revised-jobs')
+    await nodes.stop(2)
+    await nodes.start(2)
+
+    await expect.poll(() => queue.add('second', { id: 'kept', replace: true })).toBeDefined()
+    const earlier = await connect((await earlierBuild()).Cluster, nodes)
+    const earlierQueue = await earlier.queue('jobs')
+    earlierQueue.work((input) => input)
+    await earlierQueue.add('third', { id: 'added' })
+    expect([await earlierQueue.result('kept'), await queue.result('added')]).toEqual(['second', 'third'])
+    const backup = temporaryDirectory()
+    await walrus.backup(backup)
+    await Promise.all([walrus.close(), earlier.close()])
+    expect((await openWithRelease(backup)).outcome).toMatch(LACKS)
+
+    const newcomer = nodes.spawn(3, { join: 1, ...EARLIER_NODE })
+    await expect.poll(() => newcomer.output.stderr).toMatch(/revised-jobs/)
+    const identity = () => readFileSync(path.join(nodes.folderOf(2), 'node.json'), 'utf8')
+    await expect.poll(identity).toContain('revised-jobs')
+    await nodes.stop(2)
+    await expect(nodes.start(2, EARLIER_NODE)).rejects.toThrow(/lacks \(revised-jobs\)/)
+  })
+})
