@@ -14,6 +14,7 @@ import {
   TRIES,
 } from '#actors/log/queue/service/job-table.js'
 import { decodeEntry, type Entry, encodeEntry, idOf, newJobOf } from '#actors/log/queue/service/queue-format.js'
+import { partsOf } from './memory-log.js'
 
 const hex = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString('hex')
 const TIME_MS = Date.UTC(2030, 0)
@@ -86,6 +87,29 @@ test('an entry has the specified bytes, and is read back from them', () => {
     [ENTRY, `de0001ae${hex(Buffer.from('walrus-control'))}c3`, null],
   ])
   expect(decodeEntry(Buffer.from(ENTRY, 'hex'), 0)).toEqual(entry)
+})
+
+test('hooks, durations, schedules and superseded jobs extend an entry at the ends of its arrays', () => {
+  const table = new JobTable()
+  const headers = { 'walrus-job': 's', 'walrus-due': 5, 'walrus-queue': { overlap: 'skip' } }
+  const slot = table.add(newJobOf(7, ['s@5', 0, null, null], headers))
+  table.setState(slot, RUNNING, 0, TIME_MS)
+  table.setState(slot, DONE, 0, TIME_MS + 1)
+  const [, , durations, schedules] = table.dump(0)
+  expect([hex(durations!), schedules]).toEqual(['00000040', [[7, 's']]])
+  const rows: Entry['rows'] = [
+    [4, RUNNING, 0, 0, 1, [21, 22, 20, false, 0, false, true]],
+    [2, FAILED, 1, 0x11, 1, null, ['no', null], ['b', 1, null, null], 5],
+  ]
+  const extended = { ...entry, settings: {}, hooks: 2, part: null, rows, removed: [], duplicates: [] }
+  const bytes = [
+    '9601990c03cd01900504cb427b8dac5b400000de00009315161702c0', // the head ends with the hooks
+    '9296040200000197151614c200c2c3', // a superseded job
+    '990204011101c092a26e6fc094a16201c0c005', // a hidden one, with its duration after its copy
+    '9090',
+  ].join('')
+  expect(hex(partsOf(encodeEntry(extended, TIME_MS)).key)).toBe(bytes)
+  expect(decodeEntry(Buffer.from(bytes, 'hex'), 0)).toEqual(extended)
 })
 
 test('an entry of a later version is refused', () => {

@@ -12,6 +12,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { type JobHeader, QUEUE_HEADER, type QueueBatches } from '#actors/log/common/queue.js'
+import { DUE_HEADER, JOB_HEADER } from '#actors/log/common/schedule.js'
 import { decodeEntry, type Entry } from '#actors/log/queue/service/queue-format.js'
 import type { ReadableLog } from '#actors/log/queue/service/queue-records.js'
 import { REDRIVEN_HEADER } from '#actors/log/read/batch.js'
@@ -22,6 +23,8 @@ export interface Added extends JobHeader {
   /** Default: the id. */
   input?: string
   isRedriven?: boolean
+  /** Makes it an occurrence, whose id must be `NAME@TIME`. */
+  occurs?: boolean
 }
 
 export interface Batch {
@@ -64,10 +67,19 @@ export class MemoryLog implements ReadableLog {
   }
 
   addJobs(jobs: readonly Added[], dateMs: number): Batch {
-    const records = jobs.map(({ id, input = id, isRedriven, ...header }) => ({
+    const records = jobs.map(({ id, input = id, isRedriven, occurs, ...header }) => ({
       key: Buffer.from(id),
       value: Buffer.from(input),
-      headers: Buffer.from(pack({ [QUEUE_HEADER]: header, ...(isRedriven && { [REDRIVEN_HEADER]: 1 }) }, 'headers')),
+      headers: Buffer.from(
+        pack(
+          {
+            [QUEUE_HEADER]: header,
+            ...(isRedriven && { [REDRIVEN_HEADER]: 1 }),
+            ...(occurs && { [JOB_HEADER]: id.split('@')[0], [DUE_HEADER]: Number(id.split('@')[1]) }),
+          },
+          'headers',
+        ),
+      ),
     }))
     return this.addRecords(records, jobs, dateMs)
   }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { RevisionStory } from './revision-story.js'
 import { type Mode, ServiceStory } from './service-story.js'
 
 /** What the stories of each mode must have reached. */
@@ -30,3 +31,14 @@ test('a queue that loses its end goes back to a consistent state', () => check('
 
 test('damage loses only the jobs that it hits, and stops no others', () =>
   check('damage', 10, ['damaged job', 'damaged entry']))
+
+test('replacements, removals, schedules and hooks keep their promises through crashes and lost messages', async () => {
+  const seeds = 30
+  const { failed, counts } = await runSeeds(
+    { from: 1, seeds, only: 'queue/service-simulation' },
+    (seed, counts, trace) => new RevisionStory(seed, counts, trace).tell(),
+  )
+  expect(failed).toEqual([])
+  const expected = ['(checkpoint)', '(copy)', '(hidden)', '(superseded)', '(skipped)', '(delivered)', '(retried)']
+  if (hasEnoughSeeds(counts, seeds)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(expected))
+})

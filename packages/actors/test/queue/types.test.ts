@@ -14,6 +14,11 @@ test("a queue's types flow from the input to the result", () =>
       expectTypeOf(input).toEqualTypeOf<Report>()
       return attempt > 1 ? postpone(1000) : input.month.length
     })
+    reports.work(({ month }) => month.length, {
+      onFailed: ({ input, error }) => expectTypeOf([input, error] as const).toEqualTypeOf<readonly [Report, string]>(),
+      onDone: ({ result }) => expectTypeOf(result).toEqualTypeOf<number>(),
+    })
+    expectTypeOf(reports.jobs('failed')).toExtend<AsyncIterable<JobInfo<Report, number>>>()
     const added = await reports.add({ month: 'May' })
     expectTypeOf(added).toEqualTypeOf<AddedJob>()
     expectTypeOf(await reports.result(added.id)).toEqualTypeOf<number>()
@@ -28,6 +33,10 @@ test("a queue's types flow from the input to the result", () =>
       void reports.addAll([{ input: 'May' }])
       // @ts-expect-error: and that of a transaction
       void walrus.transaction((tx) => tx.append(reports.topic, 'May'))
+      // @ts-expect-error: however it is added
+      void walrus.transaction((tx) => void reports.addIn(tx, 'May'))
+      // @ts-expect-error: a transaction replaces no job
+      void walrus.transaction((tx) => void reports.addIn(tx, { month: 'May' }, { id: 'a', replace: true }))
       // @ts-expect-error: the result has the wrong type
       reports.work(async ({ month }) => month)
       // @ts-expect-error: only `add` makes a job recur
