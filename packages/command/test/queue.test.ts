@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, listenConsole, Walrus } from '../../../dist/index.js'
 import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
-import { openLog, startQueue } from '../../console/test/support/logs.js'
+import { openLog, startOutage, startQueue } from '../../console/test/support/logs.js'
 import { walrus } from './support/walrus-command.js'
 
 const ONE_EACH = { waiting: 1, delayed: 1, running: 1, done: 1, failed: 1, cancelled: 1 }
@@ -32,6 +32,8 @@ async function showsAndChanges(application: Walrus, ...place: string[]): Promise
   expect(await json('queue cancel reports running')).toMatchObject({ cancelled: true })
   expect(await json('queue clear reports delayed')).toMatchObject({ cleared: 1 })
   await expect.poll(() => queue.counts()).toMatchObject({ waiting: 2, delayed: 0, cancelled: 2, isPaused: true })
+  expect(await json('queue remove reports done')).toMatchObject({ removed: true })
+  expect(await json('queue failures reports')).toMatchObject({ count: 0, groups: [] })
   await json('queue resume reports')
   expect(await queue.result('failed')).toBe('printed')
 }
@@ -99,6 +101,53 @@ test('beside an application without a console, it reads the files, and changes n
   expect(await run('queue pause reports')).toMatchObject({ code: 1, stderr: expect.stringContaining('listenConsole') })
 })
 
+test('it groups failed jobs, lists them in short lines and pages, and retries those that are chosen', async () => {
+  const { walrus: application, dir } = await openLog()
+  await startOutage(application, 12)
+  await application.close()
+  const { run, text, json } = commandsOn('--dir', dir)
+  const grouped = await text('queue failures mails --limit 2')
+  expect(grouped).toMatch(
+    /^12 failed jobs in mails\n\n.*server is down.*\n {2}6 jobs, first \S+Z, last \S+Z, group \w+\n {2}such as job mail-\d+\n.*:25\n/,
+  )
+  expect(grouped).toMatch(/\n2 jobs with other errors\n$/)
+  const ofTenant = await run('queue failures mails --tenant <i>z')
+  expect(ofTenant.stdout).toContain('bad <b>template</b> $(x)\\u001b')
+  expect(ofTenant.stderr).toContain('--group GROUP --tenant TENANT --dir')
+
+  const lengths = async (flags: string) =>
+    (await text(`queue jobs mails failed${flags}`)).split('\n').map(({ length }) => length)
+  expect(await lengths('')).toHaveLength(14)
+  expect(Math.max(...(await lengths('')))).toBeLessThanOrEqual(120)
+  expect(Math.max(...(await lengths(' --full')))).toBeGreaterThan(700)
+  const first = await run('queue jobs mails failed --tenant acme --limit 4')
+  const second = await run(`queue jobs mails failed --tenant acme --limit 4 ${/--after \d+/.exec(first.stderr)}`)
+  expect((first.stdout + second.stdout).match(/(?<=^mail-)\d+/gm)).toEqual(['10', '8', '6', '4', '2', '0'])
+  expect(second.stderr).toBe('')
+  expect(await text('queue get mails mail-0')).toMatch(/^id .*\nstate .*\nerror .*\nattempts +1\nduration +\d+ m?s\n/)
+  expect(await text('queue describe mails')).toContain('keepFailedMax 200000')
+
+  for (const choice of [
+    '',
+    ' mail-0 --all',
+    ' mail-0 --tenant acme',
+    ' --all --error x',
+    ' --group a --error x',
+    ' --error=',
+  ])
+    expect((await run(`queue retry mails${choice}`)).code, choice).toBe(2)
+  for (const choice of ['--group typo', '--error typo', '--tenant typo'])
+    expect(await run(`queue retry mails ${choice}`)).toMatchObject({ code: 1, stdout: '' })
+  const [{ key }] = (await json('queue failures mails')).groups
+  expect(await text(`queue retry mails --group ${key} --tenant acme`)).toBe(
+    'Retried 4 failed jobs of tenant acme in mails\n',
+  )
+  expect(await json('queue retry mails --error mailbox')).toMatchObject({ retried: 4 })
+  expect(await text('queue remove mails mail-5')).toBe('Removed job mail-5 of mails\n')
+  expect(await json('queue retry mails --all')).toMatchObject({ retried: 3 })
+  expect((await json('queue describe mails')).counts).toMatchObject({ waiting: 11, failed: 0 })
+})
+
 test('on a closed log, it changes queues, reports what it did not do, and creates nothing', async () => {
   const { walrus: application, dir } = await openLog()
   await application.topic('plain')
@@ -113,7 +162,7 @@ test('on a closed log, it changes queues, reports what it did not do, and create
   expect(await text('queue clear q waiting')).toBe('Cleared 2 waiting jobs of q\n')
   expect(await text('queue pause q')).toBe('Queue q is paused\n')
   expect(await text('queue list')).toContain('q is paused')
-  for (const verb of ['get', 'cancel', 'retry'])
+  for (const verb of ['get', 'cancel', 'retry', 'remove'])
     expect(await run(`queue ${verb} q b`)).toMatchObject({
       code: 1,
       stdout: '',

@@ -1,7 +1,7 @@
 // The list of problems that need attention, most urgent first.
 
 import type { JSX } from 'preact'
-import { count, counted, duration } from './format.js'
+import { count, counted, duration, preciseDuration, shortId } from './format.js'
 import type { Backlog, GroupSummary, Live, Overview, TopicSummary } from './live.js'
 import { Icon, type IconName, Text } from './parts.js'
 import { href } from './route.js'
@@ -126,7 +126,16 @@ function* ofTopic(
 export const FULL = 'Further jobs wait in the log, where they are not counted or found. Add workers, or clear jobs.'
 
 function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concern> {
-  const { queue: topic, counts, waitingSeconds, isPaused, isFull, workers } = summary
+  const {
+    queue: topic,
+    counts,
+    waitingSeconds,
+    isPaused,
+    isFull,
+    workers,
+    oldestRunning: oldest,
+    usualSeconds,
+  } = summary
   const common = { tone: 'warning', icon: 'queue', link: href('queue', { topic }) } as const
   const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
   const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
@@ -136,11 +145,22 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
     yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
   else if (waitingSeconds > LATE_SECONDS)
     yield { ...common, title: `${topic} is ${duration(waitingSeconds)} behind`, detail }
+  if (oldest?.isOverlong) {
+    const { id, seconds = 0 } = oldest
+    const usual = usualSeconds === undefined ? '' : ` Recent jobs took up to ${preciseDuration(usualSeconds)}.`
+    yield {
+      ...common,
+      icon: 'clock',
+      title: `A job of ${topic} has run for ${duration(seconds)}`,
+      detail: `${id === null ? 'Its record is damaged' : `Its id is ${shortId(id)}`}.${usual}`,
+      link: id === null ? href('queue', { topic, state: 'running' }) : href('job', { topic, id }),
+    }
+  }
   if (counts.failed > 0)
     yield {
       ...common,
       title: `${counted(counts.failed, 'failed job')} in ${topic}`,
-      detail: 'They are listed until they are retried, cleared or expired.',
+      detail: 'See them by error, and retry them.',
       link: href('queue', { topic, state: 'failed' }),
     }
 }

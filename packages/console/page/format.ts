@@ -24,6 +24,15 @@ export function duration(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${count(seconds / 86_400)} days`
 }
 
+/** Like `duration`, but with milliseconds, because most jobs are short. */
+export const preciseDuration = (seconds: number): string =>
+  seconds < 1 ? `${Math.round(seconds * 1000)} ms` : duration(seconds)
+
+/** An id may have thousands of characters. */
+const ID_SHOWN_MAX = 200
+
+export const shortId = (id: string): string => (id.length > ID_SHOWN_MAX ? `${id.slice(0, ID_SHOWN_MAX)}…` : id)
+
 /** The factor of each unit that the functions above print. */
 const UNITS = new Map(
   Object.entries({

@@ -1,11 +1,11 @@
 // How the console shows and changes queues.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { findKey, listenConsole, type Walrus } from '../../../dist/index.js'
+import { findKey, listenConsole, Walrus, WalrusError } from '../../../dist/index.js'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, clipped, row, sharedBrowser, shows, violations, visit } from './support/browser.js'
 import { call } from './support/http.js'
-import { DAY_MS, openLog, startQueue } from './support/logs.js'
+import { DAY_MS, failMail, openLog, startOutage, startQueue } from './support/logs.js'
 
 const open = sharedBrowser()
 const ONE_EACH = { waiting: 1, delayed: 1, running: 1, done: 1, failed: 1, cancelled: 1 }
@@ -18,6 +18,17 @@ async function openConsole(walrus: Walrus, options?: Parameters<typeof listenCon
     return error ?? result
   }
   return { url: server.url, run }
+}
+
+/** Changes what every queue's service reports as its status. */
+function changeStatus(queue: object, change: (status: { nowMs: number }) => object): void {
+  const prototype = Object.getPrototypeOf(queue)
+  const { status } = prototype
+  const spy = vi.spyOn(prototype, 'status').mockImplementation(async function (this: object) {
+    const real = await status.call(this)
+    return { ...real, ...change(real) }
+  })
+  onTestFinished(() => spy.mockRestore())
 }
 
 test('a queue is described with its counts, limits, workers and oldest running job', async () => {
@@ -93,10 +104,13 @@ test('no operation creates a queue, and a read-only console changes none', async
   const queue = await walrus.queue('q')
   await queue.add(1, { id: 'a' })
   const [writable, readOnly] = [await openConsole(walrus), await openConsole(walrus, { readOnly: true })]
-  const looks = { queue: {}, jobs: { state: 'done' }, job: { id: 'a' } }
+  const looks = { queue: {}, jobs: { state: 'done' }, job: { id: 'a' }, failures: {} }
   const changes = {
     cancelJob: { id: 'a' },
     retryJob: { id: 'a' },
+    retryJobs: { end: 1, countedAt: 1 },
+    retryAllJobs: {},
+    removeJob: { id: 'a' },
     pauseQueue: { isPaused: true },
     clearQueue: { state: 'waiting' },
   }
@@ -133,6 +147,79 @@ test('clearing spares the jobs that have entered its state after its preview', a
   await queue.cancel('late')
   expect(await run('clearQueue', { queue: 'q', state: 'cancelled', end, countedAt })).toEqual({ cleared: 1 })
   expect(await queue.list('cancelled')).toMatchObject([{ id: 'late' }])
+})
+
+test('failed jobs are grouped by error, for all tenants or one, also in a read-only log', async () => {
+  const { walrus, dir } = await openLog()
+  const queue = await startOutage(walrus, 12)
+  await using reader = await Walrus.open(dir, { readOnly: true })
+  const times = (await queue.list('failed')).filter(({ input }) => input.n % 6 < 3).map((job) => job.finishedAt!)
+  for (const log of [walrus, reader]) {
+    const { run } = await openConsole(log)
+    expect(await run('failures', { queue: 'mails' })).toMatchObject({
+      count: 12,
+      groups: [
+        {
+          pattern: 'Error: server is down: connect ECONNREFUSED …',
+          count: 6,
+          firstAt: Math.min(...times),
+          lastAt: Math.max(...times),
+        },
+        { pattern: 'Error: no mailbox for customer …', count: 4, example: { id: expect.stringMatching(/^mail-/) } },
+        { count: 2 },
+      ],
+    })
+    expect(await run('failures', { queue: 'mails', tenant: 'acme' })).toMatchObject({
+      count: 6,
+      groups: [{ count: 4 }, { count: 2 }],
+    })
+  }
+})
+
+test('a retry of many jobs spares those that have failed after its preview', async () => {
+  const { walrus } = await openLog()
+  const queue = await startOutage(walrus, 6)
+  const { run } = await openConsole(walrus)
+  await queue.add({ n: 0 }, { id: 'late' })
+  const { groups, end, countedAt } = await run('failures', { queue: 'mails' })
+  const worker = queue.work(failMail, { retryMs: [] })
+  await expect(queue.result('late')).rejects.toThrow('server is down')
+  await worker.close()
+  const preview = { queue: 'mails', end, countedAt }
+  expect(await run('retryJobs', { ...preview, pattern: groups[0].pattern, tenant: 'acme' })).toEqual({ retried: 2 })
+  expect(await run('retryJobs', preview)).toEqual({ retried: 4 })
+  expect(await queue.list('failed')).toMatchObject([{ id: 'late' }])
+})
+
+test("a list's pages have each job once, and the last one has no next", async () => {
+  const { walrus } = await openLog()
+  await startOutage(walrus, 8)
+  const { run } = await openConsole(walrus)
+  const list = { queue: 'mails', state: 'failed', tenant: 'acme', limit: 2 }
+  const first = await run('jobPage', list)
+  expect(first.jobs).toMatchObject([{ id: 'mail-6' }, { id: 'mail-4' }])
+  expect(await run('jobPage', { ...list, after: first.next })).toEqual({
+    jobs: [expect.objectContaining({ id: 'mail-2' }), expect.objectContaining({ id: 'mail-0' })],
+  })
+})
+
+test('a running job is overlong after a minute, and long after the usual duration', async () => {
+  const { walrus } = await openLog()
+  let changed = {}
+  changeStatus(await startQueue(walrus), () => changed)
+  const { run } = await openConsole(walrus)
+  const { startedAt } = (await run('queue', { queue: 'reports' })).oldestRunning
+  for (const [seconds, usualMs, isOverlong] of [
+    [59, 5, undefined],
+    [61, 5, true],
+    [299, 100_000, undefined],
+    [301, 100_000, true],
+    [299, null, undefined],
+    [301, undefined, true],
+  ] as const) {
+    changed = { nowMs: startedAt + 1000 * seconds, usualMs }
+    expect((await run('queue', { queue: 'reports' })).oldestRunning.isOverlong, `${seconds} s`).toBe(isOverlong)
+  }
 })
 
 test('a queue that fails is reported, and hides no other', async () => {
@@ -176,7 +263,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(attention, /forgotten has no worker\s+1 job is waiting, for up to 24 h/)
     await attention.getByRole('link', { name: '1 failed job in reports' }).click()
     await shows(page, new RegExp(`Failed jobs.*Oldest running job\\s+running.*process ${process.pid}`, 's'))
-    await row(page, 'Failed jobs', 'failed').getByRole('link').click()
+    await row(page, 'Failed jobs', 'failed').getByRole('link', { name: 'failed' }).click()
     await shows(page.getByRole('region', { name: 'Stack' }), /no <b>paper<\/b>\\u001b\[2J\n +at /)
     await act(page, 'Retry', 'will run again', 'The job is waiting again.')
 
@@ -199,6 +286,66 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, 'No job is failed.')
   })
 
+  test('pages through failed jobs, filters them by tenant, removes one, and retries a group and the rest', async () => {
+    const { walrus } = await openLog()
+    const queue = await startOutage(walrus, 60)
+    const page = await open(`${(await openConsole(walrus)).url}#/queue?topic=mails&state=failed`)
+    const [groups, list] = ['By error', 'Failed jobs'].map((name) => page.getByRole('region', { name }))
+    const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
+    await shows(groups, /60 jobs.*server is down.*\s30\s.*no mailbox.*\s20\s.*bad <b>template<\/b> \$\(x\)\\u001b/s)
+    await shows(page, /Done jobs.*at most 100,000.*Failed jobs.*at most 200,000/s)
+    await follow('Next')
+    await shows(list, /Input and error\s+(Actions\s+)?mail-34\s.*Page 2/s)
+    await follow('Next')
+    await shows(list, /mail-0\s.*Page 3\s+First\s+Previous$/s)
+    await follow('Previous')
+    await follow('mail-11')
+    await shows(page, /Remove\s+Error\s+Error: bad <b>.*Attempts\s+1\s+Duration\s+[\d.]+ m?s/s)
+    await act(page, 'Remove', 'mail-11 will be removed', 'The job is removed.')
+    await shows(page, 'No job has this id.')
+
+    await visit(page, 'queue?topic=mails&state=failed')
+    await page.getByLabel('Filter by tenant').fill('<i>z')
+    await button(page, 'Filter').click()
+    await shows(groups, '29 jobs')
+    await shows(list, /mail-59\s.*mail-57\s/s)
+    expect([await list.getByText('mail-58').count(), await button(list, 'Clear').count()]).toEqual([0, 0])
+    await act(
+      row(page, 'By error', 'server is down'),
+      'Retry these',
+      '10 failed jobs of the tenant <i>z',
+      'Retried 10 jobs.',
+    )
+    await shows(groups, '19 jobs')
+    await follow('Show all tenants')
+    await act(page, 'Retry all', /49 failed jobs will run again.*no mailbox/s, 'Retried 49 jobs.')
+    await shows(list, 'No job is failed.')
+    expect(await queue.counts()).toMatchObject({ waiting: 59, failed: 0 })
+  })
+
+  test('names an overlong job, offers no action if it is read-only, and retries single jobs if the service cannot group them', async () => {
+    const { walrus } = await openLog()
+    const queue = await startQueue(walrus)
+    changeStatus(queue, ({ nowMs }) => ({ nowMs: nowMs + DAY_MS, usualMs: 20 }))
+    const failures = vi.spyOn(Object.getPrototypeOf(queue), 'failures')
+    onTestFinished(() => failures.mockRestore())
+    const page = await open((await openConsole(walrus, { readOnly: true })).url)
+    const concern = page.getByRole('link', { name: 'A job of reports has run for 24 h' })
+    await shows(concern, 'Its id is running. Recent jobs took up to 20 ms.')
+    await concern.click()
+    await shows(page, /Running for.*"page": 3/s)
+    expect(await button(page, 'Remove').count()).toBe(0)
+    await visit(page, 'queue?topic=reports&state=failed')
+    await shows(page.getByRole('region', { name: 'By error' }), 'no <b>paper')
+    expect(await page.getByRole('button', { name: 'Retry' }).count()).toBe(0)
+
+    failures.mockRejectedValue(new WalrusError('UNKNOWN_MESSAGE', 'unknown request'))
+    await page.goto('about:blank')
+    await open(`${(await openConsole(walrus)).url}#/queue?topic=reports&state=failed`)
+    await shows(page, /Jobs are not grouped.*no <b>paper/s)
+    await act(page, 'Retry', 'will run again', 'The job is waiting again.')
+  })
+
   test('the views of a queue are accessible, and fit on a phone screen', { tags: 'deep' }, async () => {
     const { walrus } = await openLog()
     await startQueue(walrus)
@@ -207,6 +354,7 @@ describe.skipIf(!hasChromium)('the page', () => {
       ['', /1 failed job.*1 running/s],
       ['queues', /^Queues.*reports/s],
       ['queue?topic=reports&state=failed', /no <b>paper.*Limits/s],
+      ['queue?topic=reports&state=failed&tenant=acme&after=9-8', /Retry these.*Page 3/s],
       ['job?topic=reports&id=failed', /acme.*Stack/s],
       ['find?key=failed', /Complete\..*Job\s+in/s],
     ] as const) {

@@ -25,7 +25,17 @@ const GROUP = { topic: 't', group: 'g' }
 const ACTIONS = [
   ...['pauseGroup', 'resumeGroup', 'resetGroup', 'deleteGroup', 'redrive', 'discard', 'unschedule'],
   ...['runScheduled', 'pauseScheduled', 'resumeScheduled', 'retryNow', 'failNow', 'runReminder', 'deleteEntity'],
-  ...['send', 'redriveEdited', 'cancelJob', 'retryJob', 'pauseQueue', 'clearQueue'],
+  ...[
+    'send',
+    'redriveEdited',
+    'cancelJob',
+    'retryJob',
+    'retryJobs',
+    'retryAllJobs',
+    'removeJob',
+    'pauseQueue',
+    'clearQueue',
+  ],
 ]
 const FOR_COMMANDS = [
   'createTopic',

@@ -92,9 +92,9 @@ test(`${died.title}: its job runs again, and fails if it kills three workers`, a
 
   const worker = startWorker('fixed')
   await expect(mails.result('big')).rejects.toMatchObject({ code: 'JOB_FAILED' })
-  expect(await queue('jobs')).toContain(row('Jobs failed with').title.split('`')[1])
+  expect(await queue('failures')).toContain(row('Jobs failed with').title.split('`')[1])
   expect(await queue('describe')).toContain(`process ${worker.pid} `)
-  await queue('retry')
+  await queue('retry QUEUE ID')
   expect(await mails.result('big')).toBe('sent')
 })
 

@@ -1,16 +1,18 @@
 // Formats queues and jobs as text.
 
 import type { ShownJob } from '@walrus-log/console'
-import type { QueueDescription } from '@walrus-log/console/internal/operations/queues.js'
+import type { QueueDescription, QueueFailures } from '@walrus-log/console/internal/operations/queues.js'
 import { type Place, withPlace } from '../options/hints.js'
-import { count, timeLeft } from '../output/numbers.js'
+import { count, counted, timeLeft } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
 
 export const STATES = ['waiting', 'delayed', 'running', 'done', 'failed', 'cancelled'] as const
 
-/** How much of a job's input a terminal shows after a long id. */
+/** The width of a line that goes to a pipe or a file. */
+const COLUMNS_DEFAULT = 120
+/** How much of an error or an input is shown after a long id. */
 const REST_COLUMNS_MIN = 20
 const CANCELLING = 'cancelled, but its handler has not ended'
 
@@ -31,10 +33,19 @@ export function queuesLines(queues: readonly QueueDescription[], stdout: Output)
     ...queues
       .filter(({ isDiskFull }) => isDiskFull)
       .map(({ queue }) => `The disk of ${queue} is full, so adds are refused`),
+    ...queues.flatMap(overlongLines),
     ...(queues.some(({ workers }) => workers === undefined)
       ? ['Workers are not stored in the files; an application with listenConsole or a shared log reports them']
       : []),
   ]
+}
+
+const durationText = (ms: number): string => (ms < 1000 ? `${Math.round(ms)} ms` : timeLeft(ms / 1000))
+
+function overlongLines({ queue, oldestRunning: oldest, usualSeconds }: QueueDescription): string[] {
+  if (!oldest?.isOverlong) return []
+  const usual = usualSeconds === undefined ? '' : `; recent jobs took up to ${durationText(usualSeconds * 1000)}`
+  return [printable(`Job ${oldest.id ?? '(damaged)'} of ${queue} has run for ${timeLeft(oldest.seconds!)}${usual}`)]
 }
 
 const processText = ({ host, pid }: { host: string | null; pid: number | null }): string =>
@@ -56,22 +67,42 @@ export function queueLines(description: QueueDescription, stdout: Output): strin
 const inputText = ({ input, isDamaged }: ShownJob): string =>
   input === null && isDamaged ? '(damaged)' : shownText(input)
 
-/** Never truncates the id, because the other commands need all of it. */
-export function jobLine(job: ShownJob, { isTerminal, columns = 120 }: Output): string {
+const firstLine = (text: string): string => text.replace(/\r?\n.*/s, '…')
+const timeToSecond = (ms: number): string => timeText(ms).replace(/\.\d+/, '')
+
+/** Never truncates the id, because the other commands need all of it. With `isFull`, it truncates nothing. */
+export function jobLine(job: ShownJob, { columns = COLUMNS_DEFAULT }: Output, isFull = false): string {
   const { id, attempts, error, finishedAt, startedAt, dueAt, addedAt } = job
   const head = printable(`${id}  ${timeText(finishedAt ?? startedAt ?? dueAt ?? addedAt)}  attempts ${attempts}  `)
-  const remark = job.isCancelling ? CANCELLING : error
+  const remark = job.isCancelling ? CANCELLING : isFull ? error : error && firstLine(error)
   const rest = `${remark === undefined ? '' : `(${remark})  `}${inputText(job)}`
-  return head + fitToLine(rest, { isTerminal, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
+  return head + fitToLine(rest, { isTerminal: !isFull, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
+}
+
+/** A paragraph for each of the `limit` largest groups. A table would leave little room for the errors. */
+export function failuresLines({ count: all, groups }: QueueFailures, limit: number, { columns }: Output): string[] {
+  const shown = groups.slice(0, limit)
+  const others = shown.reduce((left, group) => left - group.count, all)
+  return [
+    ...shown.flatMap(({ key, pattern, count: jobs, firstAt, lastAt, example }) => [
+      '',
+      printable(pattern || '(no message)'),
+      `  ${counted(jobs, 'job')}, first ${timeToSecond(firstAt)}, last ${timeToSecond(lastAt)}, group ${key}`,
+      printable(`  such as job ${example.id ?? '(damaged)'}`),
+      ...(example.error === pattern ? [] : [fitToLine(`  ${firstLine(example.error)}`, { isTerminal: true, columns })]),
+    ]),
+    ...(others > 0 ? ['', `${counted(others, 'job')} with other errors`] : []),
+  ]
 }
 
 export function jobLines(job: ShownJob, place: Place): string[] {
-  const { id, state, attempts, tenant, priority, progress, result, error, stack } = job
+  const { id, state, attempts, tenant, priority, progress, result, error, stack, durationMs } = job
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : timeText(ms))
   const facts = {
-    ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, attempts, tenant, priority },
+    ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, error, attempts },
+    ...{ duration: durationMs === undefined ? undefined : durationText(durationMs), tenant, priority },
     ...{ added: time(job.addedAt), due: time(job.dueAt), started: time(job.startedAt), finished: time(job.finishedAt) },
-    ...{ input: inputText(job), progress: progress && shownText(progress), result: result && shownText(result), error },
+    ...{ input: inputText(job), progress: progress && shownText(progress), result: result && shownText(result) },
     damaged: job.isDamaged && withPlace("yes; run 'walrus verify'", place),
   }
   const line = (name: string, value: unknown): string => printable(`${name.padEnd(10)}${value}`)

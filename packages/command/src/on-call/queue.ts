@@ -1,18 +1,27 @@
-// `walrus queue`: shows queues and their jobs, and cancels, retries, pauses and clears them.
+// `walrus queue`: shows queues and their jobs, and cancels, retries, removes, pauses and clears them.
 
 import type { InputOf } from '@walrus-log/console/internal/operations/table.js'
-import { Argument, type Command } from 'commander'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
 import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
-import { locationOf } from '../log/open-log.js'
+import { locationOf, type OpenLogOptions } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
-import { countFrom } from '../options/option-values.js'
+import { placeFlags } from '../options/hints.js'
+import { countFrom, parseCount } from '../options/option-values.js'
 import { count, counted } from '../output/numbers.js'
 import { printable, UNLIMITED_LENGTH } from '../output/record-text.js'
-import { jobLine, jobLines, queueLines, queuesLines, STATES } from './queue-text.js'
+import { failuresLines, jobLine, jobLines, queueLines, queuesLines, STATES } from './queue-text.js'
 
-type Options = CommonOptions & { limit?: number }
+interface Options extends CommonOptions {
+  limit?: number
+  tenant?: string
+  after?: number
+  full?: boolean
+  all?: boolean
+  group?: string
+  error?: string
+}
 
 /** What a subcommand prints. */
 interface Answer {
@@ -24,10 +33,13 @@ interface Answer {
 }
 
 const CLEARABLE = STATES.filter((state) => state !== 'running')
+const ID_HELP = "the job's id; if it begins with a dash, put it last, after --"
 
 export function addQueue(program: Command, context: CommandContext, action: CommandAction): Command {
   const { stdout, stderr } = context
-  const parent = program.command('queue').description('show queues and their jobs; cancel, retry, pause and clear them')
+  const parent = program
+    .command('queue')
+    .description('show queues and their jobs; cancel, retry, remove, pause and clear')
   const opening = { stderr }
   /** `run` gets the operands in order. */
   const add = (
@@ -50,7 +62,7 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
     )
   }
   const QUEUE = new Argument('<queue>')
-  const JOB = [QUEUE, new Argument('<id>', "the job's id; if it begins with a dash, put it last, after --")]
+  const JOB = [QUEUE, new Argument('<id>', ID_HELP)]
 
   add('list', 'list the queues, with their jobs by state', [], async (options) => {
     const { queues, failures } = await perform('queues', {}, options, opening)
@@ -68,18 +80,44 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   })
   const listed = [QUEUE, new Argument('<state>').choices(STATES)]
   add('jobs', "list a queue's jobs in one state", listed, async (options, queue, state) => {
-    const input = { queue, state, limit: options.limit, lengthMax: UNLIMITED_LENGTH } as InputOf<'jobs'>
-    const { count: all, jobs } = await perform('jobs', input, options, opening)
+    const { limit, tenant, after, full, json } = options
+    const lengthMax = full || json ? UNLIMITED_LENGTH : undefined
+    const input = { queue, state, limit, tenant, after, lengthMax } as InputOf<'jobPage'>
+    const { count: all, jobs, next } = await perform('jobPage', input, options, opening)
+    const listed = all === undefined ? `${state[0].toUpperCase()}${state.slice(1)} jobs` : counted(all, `${state} job`)
+    const more = `Only ${count(jobs.length)} are shown; raise --limit, or get the next page with --after ${next}`
     return {
-      json: { queue, state, count: all, jobs },
-      lines: [`${counted(all, `${state} job`)} in ${queue}`, ...jobs.map((job) => jobLine(job, stdout))],
-      notes: !options.json && all > jobs.length ? [`Only ${count(jobs.length)} are shown; see --limit`] : [],
+      json: { queue, state, tenant, count: all, jobs, next },
+      lines: [`${listed}${ofTenant(options)} in ${queue}`, ...jobs.map((job) => jobLine(job, stdout, full))],
+      notes: json || next === undefined ? [] : [more],
     }
-  }).option('--limit <number>', 'show at most this many', countFrom(0, 10_000), 100)
+  })
+    .option('--tenant <name>', 'only those of this tenant')
+    .option('--limit <number>', 'show at most this many', countFrom(0, 10_000), 100)
+    .option('--after <number>', 'continue a list where it has ended', parseCount)
+    .option('--full', 'show whole errors and inputs, instead of one short line for each job')
+  add('failures', "group a queue's failed jobs by error", [QUEUE], async (options, queue) => {
+    const { tenant, limit, json } = options
+    const failures = await perform('failures', { queue, tenant }, options, opening)
+    const all = failures.count
+    // A tenant's name is left out of the command, because no quoting is safe in every shell.
+    const flags = `${tenant === undefined ? '' : ' --tenant TENANT'}${placeFlags(options)}`
+    const hint = `Fix the cause, then run 'walrus queue retry ${queue} --group GROUP${flags}', or use --all`
+    return {
+      json: { queue, tenant, ...failures },
+      lines: [
+        `${counted(all, 'failed job')}${ofTenant(options)} in ${queue}`,
+        ...failuresLines(failures, limit!, stdout),
+      ],
+      notes: json || all === 0 ? [] : [hint],
+    }
+  })
+    .option('--tenant <name>', 'only those of this tenant')
+    .option('--limit <number>', 'show at most this many groups; --json has them all', parseCount, 10)
   add('get', 'show a job, with its input, progress, result, error and stack', JOB, async (options, queue, id) => {
     const job = await perform('job', { queue, id, lengthMax: UNLIMITED_LENGTH }, options, opening)
     if (job !== null) return { json: { queue, job }, lines: jobLines(job, options) }
-    return failed({ queue, job }, `${queue} has no job ${id}; it may have expired, or been cleared`)
+    return failed({ queue, job }, `${queue} has no job ${id}; it may have expired, or been removed`)
   })
   add(
     'cancel',
@@ -91,11 +129,39 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
       return failed(json, `${queue} has no unfinished job ${id}`)
     },
   )
-  add('retry', 'give a failed or cancelled job all its attempts again', JOB, async (options, queue, id) => {
-    const json = { queue, id, ...(await perform('retryJob', { queue, id }, options, opening)) }
-    if (json.retried) return { json, lines: [printable(`Job ${id} of ${queue} is waiting again`)] }
-    return failed(json, `${queue} has no failed or cancelled job ${id}`)
-  })
+  const retried = [QUEUE, new Argument('[id]', ID_HELP)]
+  const retry = add(
+    'retry',
+    'give one job, or many failed jobs, all their attempts again',
+    retried,
+    async (options, queue, id?: string) => {
+      if (
+        (id !== undefined) ===
+        Boolean(options.all || (options.group ?? options.error ?? options.tenant) !== undefined)
+      )
+        retry.error('error: name one job by its id, or choose failed jobs with --all, --group, --error or --tenant')
+      if (id === undefined) return retryMany(queue, options, opening)
+      const json = { queue, id, ...(await perform('retryJob', { queue, id }, options, opening)) }
+      if (json.retried) return { json, lines: [printable(`Job ${id} of ${queue} is waiting again`)] }
+      return failed(json, `${queue} has no failed or cancelled job ${id}`)
+    },
+  )
+    .addOption(new Option('--all', 'all failed jobs').conflicts(['group', 'error']))
+    .addOption(
+      new Option('--group <group>', "those in this group, as the subcommand 'failures' names it").conflicts('error'),
+    )
+    .option('--error <text>', 'those whose error contains this', parseSearched)
+    .option('--tenant <name>', 'only those of this tenant')
+  add(
+    'remove',
+    'remove a job in any state, and free its id; a running one is cancelled first',
+    JOB,
+    async (options, queue, id) => {
+      const json = { queue, id, ...(await perform('removeJob', { queue, id }, options, opening)) }
+      if (json.removed) return { json, lines: [printable(`Removed job ${id} of ${queue}`)] }
+      return failed(json, `${queue} has no job ${id}`)
+    },
+  )
   for (const [name, isPaused, description] of [
     ['pause', true, 'start no more jobs of a queue, also across restarts; running jobs continue'],
     ['resume', false, 'resume a paused queue'],
@@ -120,5 +186,29 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   )
   return parent
 }
+
+/** Finding no job is a failure, except with `--all`, because the choice may be mistyped. */
+async function retryMany(queue: string, options: Options, opening: OpenLogOptions): Promise<Answer> {
+  const { group, error, tenant } = options
+  let retried = 0
+  if (group === undefined) ({ retried } = await perform('retryAllJobs', { queue, error, tenant }, options, opening))
+  else {
+    const { groups, end, countedAt } = await perform('failures', { queue, tenant }, options, opening)
+    const pattern = groups.find(({ key }) => key === group)?.pattern
+    if (pattern !== undefined)
+      ({ retried } = await perform('retryJobs', { queue, pattern, tenant, end, countedAt }, options, opening))
+  }
+  const json = { queue, tenant, group, error, retried }
+  if (retried === 0 && !options.all) return failed(json, `no failed job${ofTenant(options)} in ${queue} matches`)
+  return { json, lines: [`Retried ${counted(retried, 'failed job')}${ofTenant(options)} in ${queue}`] }
+}
+
+/** An unset shell variable must not select every job. */
+function parseSearched(text: string): string {
+  if (text === '') throw new InvalidArgumentError('Expected some text. To retry every failed job, use --all.')
+  return text
+}
+
+const ofTenant = ({ tenant }: Options): string => (tenant === undefined ? '' : printable(` of tenant ${tenant}`))
 
 const failed = (json: object, why: string): Answer => ({ json, lines: [], notes: [why], isFailed: true })

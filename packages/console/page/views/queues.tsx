@@ -5,7 +5,7 @@ import type { ShownJob } from '../../dist/index.js'
 import { Action, type Plan } from '../actions.js'
 import { FULL, ownerName } from '../attention.js'
 import { call, type InputOf, type OutputOf, useCall } from '../calls.js'
-import { count, counted, duration } from '../format.js'
+import { count, counted, duration, preciseDuration, shortId } from '../format.js'
 import { DecodeFailure } from '../forms.js'
 import {
   Await,
@@ -24,6 +24,7 @@ import {
   Value,
 } from '../parts.js'
 import { href, type Params, submitTo } from '../route.js'
+import { Failures } from './failures.js'
 import { Tabs } from './topic.js'
 
 type State = ShownJob['state']
@@ -32,8 +33,7 @@ const CANCELLING = 'cancelled, but its handler has not ended'
 type Queue = OutputOf<'queue'>
 
 const POLL_MS = 2000
-/** An id may have thousands of characters. */
-const ID_SHOWN_MAX = 200
+const PAGE_JOBS = 25
 
 /** Each state's tone, and the name of the time that a list shows. */
 export const STATES: Record<State, [tone: Tone, time: string]> = {
@@ -44,8 +44,6 @@ export const STATES: Record<State, [tone: Tone, time: string]> = {
   failed: ['bad', 'Finished'],
   cancelled: ['warning', 'Finished'],
 }
-
-const shortId = (id: string): string => (id.length > ID_SHOWN_MAX ? `${id.slice(0, ID_SHOWN_MAX)}…` : id)
 
 export const JobLink = ({ topic, text }: { topic: string; text: string }): JSX.Element => (
   <a class="key" href={href('job', { topic, id: text })}>
@@ -96,6 +94,24 @@ export function JobActions({ topic, job: { id, state } }: { topic: string; job: 
   )
 }
 
+function RemoveAction({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        The job{' '}
+        <strong>
+          <Text text={shortId(id)} />
+        </strong>{' '}
+        will be {state === 'running' ? 'cancelled and removed' : 'removed'}, and its id becomes free. This cannot be
+        undone.
+      </p>
+    ),
+    run: async () =>
+      (await call('removeJob', { queue: topic, id })).removed ? 'The job is removed.' : 'The job was already removed.',
+  }
+  return <Action label="Remove" title="Remove this job?" topic={topic} isDestructive plan={() => plan} />
+}
+
 function PauseAction({ queue, isPaused }: Queue): JSX.Element {
   const label = isPaused ? 'Resume' : 'Pause'
   const plan = {
@@ -129,16 +145,51 @@ async function planClear(queue: string, state: InputOf<'clearQueue'>['state']): 
   }
 }
 
-function Jobs({ topic, state }: { topic: string; state: State }): JSX.Element {
-  const loaded = useCall('jobs', { queue: topic, state, isBrief: true }, POLL_MS)
-  const { count: all = 0, jobs: { length } = [] } = loaded.value ?? {}
-  const which = STATES[state][1] === 'Finished' ? 'last' : 'first'
+interface Listing {
+  topic: string
+  state: State
+  tenant: string | undefined
+  /** Where each page up to this one ends. A list can only be read forwards, so the URL holds the way back. */
+  ends: number[]
+}
+
+function Pages({ ends, next, ...params }: Listing & { next: number | undefined }): JSX.Element | null {
+  if (ends.length === 0 && next === undefined) return null
+  const link = (label: string, to: number[]): JSX.Element => (
+    <a
+      class="button"
+      href={href('queue', { ...params, after: to.join('-') || undefined })}
+      onClick={({ currentTarget }) => currentTarget.closest('.card')!.scrollIntoView()}
+    >
+      {label}
+    </a>
+  )
+  return (
+    <footer>
+      Page {count(ends.length + 1)}
+      <nav class="actions" aria-label="Pages">
+        {ends.length > 1 && link('First', [])}
+        {ends.length > 0 && link('Previous', ends.slice(0, -1))}
+        {next !== undefined && link('Next', [...ends, next])}
+      </nav>
+    </footer>
+  )
+}
+
+function Jobs(listing: Listing): JSX.Element {
+  const { topic, state, tenant, ends } = listing
+  const input = { queue: topic, state, tenant, after: ends.at(-1), limit: PAGE_JOBS, isBrief: true }
+  const loaded = useCall('jobPage', input, POLL_MS)
+  // A tenant's list has no count, and so no Clear, which would take the jobs of all tenants.
+  const { count: all = 0, next } = loaded.value ?? {}
+  const hasTenants = tenant === undefined && loaded.value?.jobs.some((job) => job.tenant !== undefined)
+  const isComplete = ends.length === 0 && next === undefined
   return (
     <Card
       title={`${state[0].toUpperCase()}${state.slice(1)} jobs`}
       aside={
         <span class="actions">
-          {all > length && `the ${which} ${count(length)} added, of ${count(all)}`}
+          {!isComplete && `${STATES[state][1] === 'Finished' ? 'newest' : 'oldest'} first`}
           {all > 0 && state !== 'running' && (
             <Action
               label="Clear"
@@ -154,11 +205,27 @@ function Jobs({ topic, state }: { topic: string; state: State }): JSX.Element {
       <Await of={loaded}>
         {({ jobs }) => (
           <Table
-            isComplete={all <= length}
-            head={['Id', STATES[state][1], '#Attempts', '*Input', '']}
-            empty={`No job is ${state}.`}
+            isComplete={isComplete}
+            head={[
+              'Id',
+              ...(hasTenants ? ['Tenant'] : []),
+              STATES[state][1],
+              '#Attempts',
+              state === 'failed' ? '*Input and error' : '*Input',
+              '',
+            ]}
+            empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}is ${state}.`}
             rows={jobs.map((job) => [
               <JobLink key="id" topic={topic} text={job.id} />,
+              ...(hasTenants
+                ? [
+                    job.tenant !== undefined && (
+                      <a key="tenant" class="key" href={href('queue', { topic, state, tenant: job.tenant })}>
+                        <Text text={shortId(job.tenant)} />
+                      </a>
+                    ),
+                  ]
+                : []),
               <Time key="time" ms={job.finishedAt ?? job.startedAt ?? job.dueAt ?? job.addedAt} isRelative />,
               count(job.attempts),
               <span key="input" class="stack">
@@ -170,6 +237,7 @@ function Jobs({ topic, state }: { topic: string; state: State }): JSX.Element {
           />
         )}
       </Await>
+      <Pages {...listing} next={next} />
     </Card>
   )
 }
@@ -205,7 +273,13 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
         <Facts
           facts={[
             ['Oldest running job', oldest.id === null ? 'damaged' : <JobLink topic={queue} text={oldest.id} />],
-            ['Started', <Time key="time" ms={oldest.startedAt} isRelative />],
+            [
+              'Started',
+              <span key="time">
+                <Time ms={oldest.startedAt} isRelative />{' '}
+                {oldest.isOverlong && <Badge tone="warning">unusually long</Badge>}
+              </span>,
+            ],
             ['In', <Text key="process" text={processOf(oldest)} />],
           ]}
         />
@@ -226,8 +300,8 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
 
 function Limits({ limits }: Queue): JSX.Element {
   const { concurrency, concurrencyPerTenant, ratePerSecond, keepMs, keepFailedMs, keepMax, keepBytesMax } = limits
-  const kept = (ms: number | undefined): string =>
-    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(keepMax!)}${keepBytesMax === undefined ? '' : ` and ${count(keepBytesMax)} bytes`}`
+  const kept = (ms: number | undefined, most: number): string =>
+    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(most)}${keepBytesMax === undefined ? '' : ` and ${count(keepBytesMax)} bytes`}`
   return (
     <Card title="Limits">
       <Facts
@@ -235,17 +309,18 @@ function Limits({ limits }: Queue): JSX.Element {
           ['Running jobs', String(concurrency ?? 'no limit')],
           ['Per tenant', String(concurrencyPerTenant ?? 'no limit')],
           ['Starts per second', String(ratePerSecond ?? 'no limit')],
-          ['Done jobs', `kept ${kept(keepMs)}`],
-          ['Failed jobs', `kept ${kept(keepFailedMs)}`],
+          ['Done jobs', `kept ${kept(keepMs, keepMax!)}`],
+          ['Failed jobs', `kept ${kept(keepFailedMs, limits.keepFailedMax ?? keepMax!)}`],
         ]}
       />
     </Card>
   )
 }
 
-export function QueueView({ topic = '', state: given = '' }: Params): JSX.Element {
+export function QueueView({ topic = '', state: given = '', tenant, after = '' }: Params): JSX.Element {
   const loaded = useCall('queue', { queue: topic }, POLL_MS)
   const state = Object.hasOwn(STATES, given) ? (given as State) : 'waiting'
+  const ends = (after.match(/\d{1,15}/g) ?? []).map(Number)
   return (
     <>
       <Heading kind="Queue" title={topic}>
@@ -269,27 +344,46 @@ export function QueueView({ topic = '', state: given = '' }: Params): JSX.Elemen
               ]}
             />
             <Card>
-              <form
-                class="filters"
-                onSubmit={submitTo('job', { topic })}
-                onKeyDown={(event) => event.stopPropagation()}
-              >
-                <Field label="Find a job by its id" name="id" required autocapitalize="off" />
-                <button type="submit">Find</button>
-              </form>
+              <div class="searches">
+                <form
+                  class="filters"
+                  onSubmit={submitTo('job', { topic })}
+                  onKeyDown={(event) => event.stopPropagation()}
+                >
+                  <Field label="Find a job by its id" name="id" required autocapitalize="off" />
+                  <button type="submit">Find</button>
+                </form>
+                <form key={tenant} class="filters" onSubmit={submitTo('queue', { topic, state })}>
+                  <Field label="Filter by tenant" name="tenant" defaultValue={tenant} autocapitalize="off" />
+                  <button type="submit">Filter</button>
+                </form>
+              </div>
+              {tenant !== undefined && (
+                <p class="status">
+                  <span>
+                    Only the jobs of{' '}
+                    <strong>
+                      <Text text={shortId(tenant)} />
+                    </strong>{' '}
+                    are listed.
+                  </span>
+                  <a href={href('queue', { topic, state })}>Show all tenants</a>
+                </p>
+              )}
             </Card>
             <nav class="tabs wraps" aria-label="States">
               {Object.entries(queue.counts).map(([name, jobs]) => (
                 <a
                   key={name}
-                  href={href('queue', { topic, state: name })}
+                  href={href('queue', { topic, state: name, tenant })}
                   aria-current={name === state ? 'page' : undefined}
                 >
-                  {count(jobs)} {name}
+                  {tenant === undefined && count(jobs)} {name}
                 </a>
               ))}
             </nav>
-            <Jobs topic={topic} state={state} />
+            {state === 'failed' && queue.counts.failed > 0 && <Failures key={tenant} queue={queue} tenant={tenant} />}
+            <Jobs topic={topic} state={state} tenant={tenant} ends={ends} />
             <Workers {...queue} />
             <Limits {...queue} />
           </>
@@ -300,17 +394,23 @@ export function QueueView({ topic = '', state: given = '' }: Params): JSX.Elemen
 }
 
 function Job({ job }: { job: ShownJob }): JSX.Element {
-  const { state, attempts, tenant, priority, input, progress, result, error, stack } = job
+  const { state, attempts, tenant, priority, input, progress, result, error, stack, startedAt, durationMs } = job
   const time = (ms: number | undefined): JSX.Element | false => ms !== undefined && <Time ms={ms} />
   const values = {
     Progress: progress,
     Result: result,
-    Error: error !== undefined && ({ form: 'text', text: error } as const),
     Stack: stack !== undefined && ({ form: 'text', text: stack } as const),
   }
   return (
     <>
       {job.isDamaged && <Failure error={{ message: "A part of this job is damaged. Run 'walrus verify'." }} />}
+      {error !== undefined && (
+        <Card title="Error">
+          <div class="error">
+            <Value shown={{ form: 'text', text: error }} />
+          </div>
+        </Card>
+      )}
       <Card>
         <Facts
           facts={[
@@ -321,6 +421,12 @@ function Job({ job }: { job: ShownJob }): JSX.Element {
               </Badge>,
             ],
             ['Attempts', count(attempts)],
+            [
+              'Duration',
+              durationMs !== undefined &&
+                `${preciseDuration(durationMs / 1000)}${attempts > 1 ? ', in the last attempt' : ''}`,
+            ],
+            ['Running for', startedAt !== undefined && duration(Math.max(Date.now() - startedAt, 0) / 1000)],
             ['Tenant', tenant !== undefined && <Text text={tenant} />],
             ['Priority', String(priority)],
             ['Added', time(job.addedAt)],
@@ -359,9 +465,10 @@ export function JobView({ topic = '', id = '' }: Params): JSX.Element {
         title={shortId(id)}
       >
         {loaded.value && <JobActions topic={topic} job={loaded.value} />}
+        {loaded.value && <RemoveAction topic={topic} job={loaded.value} />}
       </Heading>
       <Await of={loaded}>
-        {(job) => (job ? <Job job={job} /> : <Note>No job has this id. It may have expired, or been cleared.</Note>)}
+        {(job) => (job ? <Job job={job} /> : <Note>No job has this id. It may have expired, or been removed.</Note>)}
       </Await>
     </>
   )

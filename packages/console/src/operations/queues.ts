@@ -1,11 +1,12 @@
 // Operations on queues and their jobs. None of them creates a queue.
 
+import { createHash } from 'node:crypto'
 import type { JobQueue, QueueOptions, QueueStats, Walrus } from '@walrus-log/actors'
 import { pushAll, systemErrorCode, WalrusError } from '@walrus-log/core'
-import { showJob } from '../records/jobs.js'
+import { cutError, showJob } from '../records/jobs.js'
 import { DETAIL_LENGTH, LIST_LENGTH_MAX, lengthWithin, type ShownJob } from '../records/shown.js'
 import * as z from '../schema.js'
-import { flag, operation, optionalWhole, text, whole, wholeUpTo } from './operation.js'
+import { flag, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
 
 type Limit =
   | 'concurrency'
@@ -14,21 +15,58 @@ type Limit =
   | 'keepMs'
   | 'keepFailedMs'
   | 'keepMax'
+  | 'keepFailedMax'
   | 'keepBytesMax'
+
+interface RunningJob {
+  /** Null if the job's record is damaged. */
+  id: string | null
+  startedAt: number
+  host: string | null
+  pid: number | null
+  /** How long it has run. An application of 0.7.0 omits it. */
+  seconds?: number
+  /** Set if that is unusually long for its queue. */
+  isOverlong?: true
+}
 
 export interface QueueDescription extends Omit<QueueStats, 'workers'> {
   /** A limit that is not set is omitted. */
   limits: Pick<QueueOptions, Limit>
   /** Omitted by a read-only log, which cannot see them. `host` and `pid` are null for a moment after a takeover. */
   workers?: { host: string | null; pid: number | null; parallel: number; running: number }[] | undefined
-  /** `id` is null if the job's record is damaged. */
-  oldestRunning?: { id: string | null; startedAt: number; host: string | null; pid: number | null } | undefined
+  oldestRunning?: RunningJob | undefined
+  /** The longest duration among the last 100 done jobs. Omitted if none is known. */
+  usualSeconds?: number | undefined
   /** Whether adds are refused, because the disk is full. A read-only log does not know. */
   isDiskFull?: boolean | undefined
   /** The jobs that were added below this offset are counted. */
   end: number
   /** When they were counted, on the service's clock. */
   countedAt?: number | undefined
+}
+
+/** The failed jobs whose errors differ only in ids, numbers and addresses. */
+interface ErrorGroup {
+  /** A hash of `pattern`, which is safe to type into a shell. */
+  key: string
+  pattern: string
+  count: number
+  firstAt: number
+  lastAt: number
+  /** One of the jobs. `id` is null if its record is damaged. */
+  example: { id: string | null; error: string }
+}
+
+export interface QueueFailures {
+  count: number
+  /** The largest first. */
+  groups: ErrorGroup[]
+  /** How many jobs are in none of `groups`, because there are too many different errors. */
+  others: number
+  /** As in a `QueueDescription`. */
+  end: number
+  countedAt: number
 }
 
 const LOOK = { prefersWriter: true } as const
@@ -38,6 +76,45 @@ const CLEARABLE = ['waiting', 'delayed', 'done', 'failed', 'cancelled'] as const
 /** Each may replay its log. */
 const QUEUES_AT_ONCE = 8
 const NAMES_SHOWN_MAX = 50
+/** A job is overlong after this multiple of `usualSeconds`, but not within a minute, in which a busy host may stall any job. */
+const OVERLONG_FACTOR = 3
+const OVERLONG_SECONDS_MIN = 60
+/** The limit for a queue without `usualSeconds`. */
+const OVERLONG_SECONDS_DEFAULT = 300
+
+/**
+ * Once the list is long, values are cut to previews. With `isBrief`, large jobs shorten the list, because the page asks again every few seconds.
+ * `next` is the `after` of the next page, if there is one. A tenant's jobs are not counted.
+ */
+const listJobs = operation(
+  LOOK,
+  {
+    ...{ queue: text, state: z.enum([...CLEARABLE, 'running']), limit: wholeUpTo(10_000, 100) },
+    ...{ tenant: optionalText, after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
+  },
+  async ({ walrus, signal, decode }, { queue: name, state, limit, tenant, after, lengthMax, isBrief }) => {
+    const queue = await existingQueue(walrus, name)
+    const jobs: ShownJob[] = []
+    let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
+    let last: number | undefined
+    for await (const page of queue.pages(state, limit, { signal, tenant, after })) {
+      const showing = page.map((sent) => {
+        const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
+        const [id = '', , , input] = sent.record ?? []
+        for (const part of [input, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
+          left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
+        idsLeft -= id.length
+        last = sent.job
+        return shown
+      })
+      pushAll(jobs, await Promise.all(showing))
+      if (isBrief || idsLeft < 0) break
+    }
+    const hasMore = last !== undefined && !(await queue.pages(state, 1, { signal, tenant, after: last }).next()).done
+    const count = tenant === undefined ? Math.max((await queue.counts({ signal }))[state], jobs.length) : undefined
+    return { count, jobs, next: hasMore ? last : undefined }
+  },
+)
 
 export const QUEUE_OPERATIONS = {
   queues: operation(LOOK, {}, async ({ walrus, signal }) => {
@@ -61,32 +138,13 @@ export const QUEUE_OPERATIONS = {
   queue: operation(LOOK, { queue: text }, async ({ walrus, signal }, { queue }) =>
     describeQueue(walrus, await existingQueue(walrus, queue), signal),
   ),
-  /** Once the list is long, values are cut to previews. With `isBrief`, large jobs shorten the list, because the page asks again every few seconds. */
-  jobs: operation(
-    LOOK,
-    {
-      ...{ queue: text, state: z.enum([...CLEARABLE, 'running']), limit: wholeUpTo(10_000, 100) },
-      ...{ lengthMax: optionalWhole, isBrief: flag },
-    },
-    async ({ walrus, signal, decode }, { queue: name, state, limit, lengthMax, isBrief }) => {
-      const queue = await existingQueue(walrus, name)
-      const jobs: ShownJob[] = []
-      let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
-      for await (const page of queue.pages(state, limit, { signal })) {
-        const showing = page.map((sent) => {
-          const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
-          const [id = '', , , input] = sent.record ?? []
-          for (const part of [input, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
-            left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
-          idsLeft -= id.length
-          return shown
-        })
-        pushAll(jobs, await Promise.all(showing))
-        if (isBrief || idsLeft < 0) break
-      }
-      const { [state]: count } = await queue.counts({ signal })
-      return { count: Math.max(count, jobs.length), jobs }
-    },
+  /** The commands of 0.7.0 call this. */
+  jobs: listJobs,
+  /** An application of 0.7.0 would refuse `tenant` and `after`. It does not know this name, so the caller reads the files instead. */
+  jobPage: listJobs,
+  /** Reads the error of every failed job, so it is too slow to poll. */
+  failures: operation(LOOK, { queue: text, tenant: optionalText }, async ({ walrus, signal }, { queue, tenant }) =>
+    failuresOf(await existingQueue(walrus, queue), tenant, signal),
   ),
   job: operation(LOOK, { ...JOB, lengthMax: optionalWhole }, async ({ walrus, signal, decode }, input) => {
     const queue = await existingQueue(walrus, input.queue)
@@ -98,6 +156,28 @@ export const QUEUE_OPERATIONS = {
   })),
   retryJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
     retried: await (await existingQueue(walrus, queue)).retry(id, { signal }),
+  })),
+  /** `end` and `countedAt` are from `failures`, and spare the jobs that have failed since. */
+  retryJobs: operation(
+    CHANGE,
+    { queue: text, pattern: optionalText, tenant: optionalText, end: whole, countedAt: z.number() },
+    async ({ walrus, signal }, { queue: name, pattern: group, tenant, end, countedAt }) => {
+      const queue = await existingQueue(walrus, name)
+      return {
+        retried: await queue.retryCounted({ group, tenant }, end, countedAt, { signal }).catch(explainOldService),
+      }
+    },
+  ),
+  /** Takes the jobs that have failed before the call. */
+  retryAllJobs: operation(
+    CHANGE,
+    { queue: text, error: optionalText, tenant: optionalText },
+    async ({ walrus, signal }, { queue, ...choice }) => ({
+      retried: await (await existingQueue(walrus, queue)).retryAll({ ...choice, signal }).catch(explainOldService),
+    }),
+  ),
+  removeJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
+    removed: await (await existingQueue(walrus, queue)).remove(id, { signal }),
   })),
   pauseQueue: operation(CHANGE, { queue: text, isPaused: z.boolean() }, async ({ walrus, signal }, input) => {
     await (await existingQueue(walrus, input.queue))[input.isPaused ? 'pause' : 'resume']({ signal })
@@ -138,14 +218,50 @@ async function existingQueue(walrus: Walrus, name: string): Promise<JobQueue> {
   }
 }
 
+function explainOldService(cause: unknown): never {
+  if (systemErrorCode(cause) !== 'UNKNOWN_MESSAGE') throw cause
+  const message =
+    "this queue's service runs walrus 0.7.0, which cannot group failed jobs or retry many at once; finish the deploy, or retry them one by one"
+  throw new WalrusError('UNKNOWN_MESSAGE', message, { cause })
+}
+
+async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: AbortSignal): Promise<QueueFailures> {
+  const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant }).catch(explainOldService)
+  return {
+    count: groups.reduce((sum, { count }) => sum + count, others),
+    groups: groups.map(({ group, count, firstMs, lastMs, id, error }) => ({
+      key: createHash('sha256').update(group).digest('hex').slice(0, 10),
+      ...{ pattern: group, count, firstAt: firstMs, lastAt: lastMs, example: { id, error: cutError(error) } },
+    })),
+    ...{ others, end: seen, countedAt: nowMs },
+  }
+}
+
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
-  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs, isDiskFull } = await queue.status({ signal })
+  const status = await queue.status({ signal })
+  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs, isDiskFull } = status
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
+  const usualSeconds = typeof usualMs === 'number' ? usualMs / 1000 : undefined
+  const seconds = oldest ? Math.max((nowMs ?? Date.now()) - oldest.startedMs, 0) / 1000 : 0
+  const secondsMax =
+    usualSeconds === undefined
+      ? OVERLONG_SECONDS_DEFAULT
+      : Math.max(OVERLONG_FACTOR * usualSeconds, OVERLONG_SECONDS_MIN)
   return {
     ...stats,
     limits: Object.fromEntries(Object.entries(settings).filter(([, limit]) => Number.isFinite(limit))),
     workers: walrus.isReadOnly ? undefined : workers.map(({ id: _id, ...worker }) => worker),
-    oldestRunning: oldest ? { id: oldest.id, startedAt: oldest.startedMs, host, pid } : undefined,
+    oldestRunning: oldest
+      ? {
+          id: oldest.id,
+          startedAt: oldest.startedMs,
+          host,
+          pid,
+          seconds,
+          ...(seconds > secondsMax && { isOverlong: true }),
+        }
+      : undefined,
+    usualSeconds,
     isDiskFull,
     end: seen,
     countedAt: nowMs && Math.floor(nowMs),

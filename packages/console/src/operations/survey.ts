@@ -368,6 +368,7 @@ function weightOf({ summary }: Entry): number {
     reminders?.failing ||
     backlog ||
     queue?.counts.waiting ||
+    queue?.oldestRunning?.isOverlong ||
     groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)

@@ -5,6 +5,9 @@ import type { Decode } from '../decode-types.js'
 import { decoderFor, showDecoded } from './decode.js'
 import { PREVIEW_LENGTH, type Shown, type ShownJob, showBytes, showStored, showValue } from './shown.js'
 
+export const cutError = (error: string, lengthMax = PREVIEW_LENGTH): string =>
+  error.length > lengthMax ? `${error.slice(0, lengthMax)}…` : error
+
 /** `decode` applies only to the input, because a result has another schema. */
 export async function showJob(
   { topic }: JobQueue,
@@ -19,10 +22,11 @@ export async function showJob(
   const record = { bytes: stored.input ?? null, key: Buffer.from(facts.id), headers: stored.headers }
   return {
     ...facts,
+    ...(stored.durationMs !== undefined && { durationMs: stored.durationMs }),
     input: await showDecoded(decoderFor(decode, topic), record, show(record.bytes, input), lengthMax),
     ...(progress !== undefined && { progress: showValue(progress, lengthMax) }),
     ...(stored.result !== null && { result: show(stored.result, result) }),
-    ...(error !== undefined && { error: error.length > lengthMax ? `${error.slice(0, lengthMax)}…` : error }),
+    ...(error !== undefined && { error: cutError(error, lengthMax) }),
     ...(stack !== undefined && lengthMax > PREVIEW_LENGTH && { stack }),
     ...(stored.isDamaged && { isDamaged: true }),
   }

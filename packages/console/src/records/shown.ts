@@ -52,6 +52,8 @@ export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'result'>
   progress?: Shown | undefined
   /** The handler's result, if it has returned one. */
   result?: Shown | null | undefined
+  /** How long the last attempt of a finished job took, if that is known. */
+  durationMs?: number | undefined
   /** Set if its input, result or error cannot be read from the log. */
   isDamaged?: true | undefined
 }

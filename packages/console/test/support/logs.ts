@@ -137,3 +137,22 @@ export async function startQueue(walrus: Walrus, atEnd: AtEnd = onTestFinished) 
   await expect.poll(async () => (await queue.get('running'))?.progress).toEqual({ page: 3 })
   return queue
 }
+
+/** Fails a job of `startOutage`. Of every six, three find the server down, two are refused, and one has an error with markup. */
+export function failMail({ n }: { n: number }): never {
+  if (n % 6 < 3) throw new Error(`server is down: connect ECONNREFUSED 10.0.0.${n % 200}:25`)
+  if (n % 6 < 5) throw new Error(`no mailbox for customer ${n}\n${'The server has replied at length. '.repeat(20)}`)
+  throw new Error('bad <b>template</b> $(x)\u001b[2J')
+}
+
+/** Creates the queue `mails` with failed jobs from `mail-0` on, and without a worker. Even ones are of the tenant `acme`, and odd ones of `<i>z`. */
+export async function startOutage(walrus: Walrus, jobs: number) {
+  const queue = await walrus.queue<{ n: number }, string>('mails', { keepFailedMax: 200_000 })
+  await queue.addAll(
+    Array.from({ length: jobs }, (_, n) => ({ id: `mail-${n}`, input: { n }, tenant: n % 2 === 0 ? 'acme' : '<i>z' })),
+  )
+  const worker = queue.work(failMail, { retryMs: [] })
+  await expect.poll(() => queue.counts()).toMatchObject({ failed: jobs })
+  await worker.close()
+  return queue
+}

@@ -1,0 +1,149 @@
+// A queue's failed jobs by error, and the actions that retry many of them.
+
+import type { JSX } from 'preact'
+import { useRef, useState } from 'preact/hooks'
+import { Action, type Plan } from '../actions.js'
+import { call, type Loaded, type OutputOf, usePolling } from '../calls.js'
+import { count, counted, shortId } from '../format.js'
+import { Await, Card, Note, Preview, Table, Text, Time } from '../parts.js'
+import { href } from '../route.js'
+
+type Queue = OutputOf<'queue'>
+
+interface Choice {
+  queue: string
+  tenant: string | undefined
+  pattern?: string
+}
+
+const RELOAD_MS = 5000
+/** At `keepFailedMax`, new failures replace old ones, and their count stays the same. */
+const SAME_COUNT_RELOAD_MS = 60_000
+const GROUPS_SHOWN = 8
+
+/** Grouping reads every failed job's error, so it is repeated only after an action, or if the queue's figures have changed. */
+function useFailures({ queue, counts, end }: Queue, tenant: string | undefined): Loaded<OutputOf<'failures'>> {
+  const [loaded, setLoaded] = useState<Loaded<OutputOf<'failures'>>>({})
+  const last = useRef<{ failed: number; end: number; ms: number } | undefined>(undefined)
+  usePolling(
+    async (signal, changed) => {
+      const [before, now] = [last.current, { failed: counts.failed, end, ms: performance.now() }]
+      const isCurrent =
+        before?.failed === now.failed && (before.end === end || now.ms - before.ms < SAME_COUNT_RELOAD_MS)
+      if (isCurrent && changed === undefined) return RELOAD_MS
+      try {
+        setLoaded({ value: await call('failures', { queue, tenant }, { signal }) })
+        last.current = now
+      } catch (error) {
+        last.current = undefined
+        if (!signal.aborted) setLoaded(({ value }) => ({ value, error: error as Error }))
+      }
+      return RELOAD_MS
+    },
+    JSON.stringify([queue, tenant]),
+  )
+  return loaded
+}
+
+async function planRetry(choice: Choice): Promise<Plan> {
+  const { queue, tenant, pattern } = choice
+  const { count: all, groups, end, countedAt } = await call('failures', { queue, tenant })
+  const chosen = groups.filter((group) => pattern === undefined || group.pattern === pattern)
+  const jobs = pattern === undefined ? all : (chosen[0]?.count ?? 0)
+  if (jobs === 0) return { effect: 'No such job is failed any more.' }
+  const shown = chosen.slice(0, GROUPS_SHOWN)
+  const others = shown.reduce((left, group) => left - group.count, jobs)
+  return {
+    effect: (
+      <>
+        <p>
+          <strong>{counted(jobs, 'failed job')}</strong>
+          {tenant !== undefined && (
+            <>
+              {' of the tenant '}
+              <strong>
+                <Text text={shortId(tenant)} />
+              </strong>
+            </>
+          )}{' '}
+          will run again, with all {jobs === 1 ? 'its' : 'their'} attempts.
+        </p>
+        <Table
+          isComplete={others === 0}
+          head={['*Error', '#Jobs']}
+          rows={shown.map((group) => [<Text key="error" text={group.pattern} />, count(group.count)])}
+          empty=""
+        />
+        {others > 0 && <Note>And {counted(others, 'job')} with other errors.</Note>}
+      </>
+    ),
+    // `end` and `countedAt` limit the action to the jobs in the preview.
+    run: async () => `Retried ${counted((await call('retryJobs', { ...choice, end, countedAt })).retried, 'job')}.`,
+  }
+}
+
+export function Failures({ queue: described, tenant }: { queue: Queue; tenant: string | undefined }): JSX.Element {
+  const { queue } = described
+  const loaded = useFailures(described, tenant)
+  const { value, error } = loaded
+  if (error?.code === 'UNKNOWN_MESSAGE')
+    return (
+      <Card title="By error">
+        <Note>
+          Jobs are not grouped, and are retried only one by one, while this queue's service runs walrus 0.7.0.
+        </Note>
+      </Card>
+    )
+  return (
+    <Card
+      title="By error"
+      aside={
+        value &&
+        value.count !== 0 && (
+          <span class="actions">
+            {counted(value.count, 'job')}
+            <Action
+              label="Retry all"
+              title="Retry all failed jobs?"
+              topic={queue}
+              isPrimary
+              plan={() => planRetry({ queue, tenant })}
+            />
+          </span>
+        )
+      }
+    >
+      <Await of={loaded}>
+        {({ groups, others }) => (
+          <>
+            <Table
+              isComplete={others === 0}
+              rowsAtOnce={GROUPS_SHOWN}
+              head={['*Error', '#Jobs', 'First', 'Last', '']}
+              empty={`No job ${tenant === undefined ? '' : 'of this tenant '}is failed.`}
+              rows={groups.map(({ pattern, count: jobs, firstAt, lastAt, example: { id, error } }) => [
+                <span key="error" class="stack">
+                  <a class="error" href={id === null ? undefined : href('job', { topic: queue, id })}>
+                    <Text text={pattern || '(no message)'} />
+                  </a>
+                  {error !== pattern && <Preview shown={{ form: 'text', text: error }} />}
+                </span>,
+                count(jobs),
+                <Time key="first" ms={firstAt} isRelative />,
+                <Time key="last" ms={lastAt} isRelative />,
+                <Action
+                  key="retry"
+                  label="Retry these"
+                  title="Retry the jobs with this error?"
+                  topic={queue}
+                  plan={() => planRetry({ queue, tenant, pattern })}
+                />,
+              ])}
+            />
+            {others > 0 && <Note>And {counted(others, 'job')} with other errors.</Note>}
+          </>
+        )}
+      </Await>
+    </Card>
+  )
+}
