@@ -1,6 +1,8 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import type { JobQueue } from '@walrus-log/actors'
+import { QUEUE_HEADER } from '@walrus-log/actors/internal/log/common/queue.js'
+import { DUE_HEADER, JOB_HEADER } from '@walrus-log/actors/internal/log/common/schedule.js'
 import { shellWord } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { ingest } from '#cluster/index.js'
@@ -82,6 +84,21 @@ test('an export leaves out a cancelled job that still runs, and names the limits
     `left out 1 recurring or scheduled job of queue jobs; see 'walrus scheduled list jobs --dir ${shellWord(dir)}', and add them to the copy`,
   ])
   expect((await walrus(['scheduled', 'list', 'jobs', '--dir', dir])).stdout).toContain('nightly')
+})
+
+test('an import adds every exported occurrence of a schedule that skips', async () => {
+  const [dir, copy] = [temporaryDirectory(), temporaryDirectory()]
+  const queue = await (await openInlineLog(dir)).queue<number>('jobs')
+  for (const dueMs of [1, 2]) {
+    const headers = { [QUEUE_HEADER]: { overlap: 'skip' }, [JOB_HEADER]: 'sync', [DUE_HEADER]: dueMs }
+    await queue.topic.append(dueMs, { key: `sync@${dueMs}`, headers })
+    expect(await queue.cancel(`sync@${dueMs}`)).toBe(true)
+  }
+  for (const id of ['sync@1', 'sync@2']) await queue.retry(id)
+  const { stdout } = await walrus(['read', 'jobs', '--dir', dir, '--format', 'ndjson'])
+  await walrusIngest([fileOf('jobs.ndjson', stdout), '--dir', copy])
+  const ingested = await (await openInlineLog(copy)).queue('jobs')
+  expect((await ingested.list('waiting')).map(({ id }) => id)).toEqual(['sync@1', 'sync@2'])
 })
 
 test("stats --watch counts a queue's jobs, and not its entries", async () => {

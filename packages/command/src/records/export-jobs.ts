@@ -106,13 +106,13 @@ function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, code
   }
 }
 
-/** A retry changes when a job is due, but not its headers. With `replace`, a repeated import would run the job again. */
+/** A retry changes when a job is due, but not its headers. With `replace`, a repeated import would run the job again, and with `overlap` it could skip it. */
 function exportedHeaders({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
   try {
     const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, JobHeader | undefined>
-    const { replace, ...header } = headers[QUEUE_HEADER] ?? {}
+    const { replace, overlap, ...header } = headers[QUEUE_HEADER] ?? {}
     const hasMoved = header.dueAt !== timeMs && (header.dueAt !== undefined || state === 'delayed')
-    if (!hasMoved && replace === undefined) return stored
+    if (!hasMoved && replace === undefined && overlap === undefined) return stored
     return packValue({ ...headers, [QUEUE_HEADER]: hasMoved ? { ...header, dueAt: timeMs } : header }, 'headers')
   } catch {
     // Headers that cannot be decoded are exported as they are.
