@@ -94,7 +94,7 @@ test('hooks, durations, schedules and superseded jobs extend an entry at the end
   const headers = { 'walrus-job': 's', 'walrus-due': 5, 'walrus-queue': { overlap: 'skip' } }
   const slot = table.add(newJobOf(7, ['s@5', 0, null, null], headers))
   table.setState(slot, RUNNING, 0, TIME_MS)
-  table.setState(slot, DONE, 0, TIME_MS + 1)
+  table.setState(slot, FAILED, 0, TIME_MS + 1)
   const [, , durations, schedules] = table.dump(0)
   expect([hex(durations!), schedules]).toEqual(['00000040', [[7, 's']]])
   const rows: Entry['rows'] = [

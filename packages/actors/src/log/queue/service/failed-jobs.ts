@@ -3,7 +3,7 @@
 import type { FailureGroup, JobNote, QueueAnswer, QueueOperation } from '../../common/queue.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
-import type { QueueState } from './queue-state.js'
+import type { QueueStore } from './queue-store.js'
 import { pageOf } from './queue-views.js'
 
 const GROUP_LENGTH_MAX = 200
@@ -47,18 +47,19 @@ export async function groupFailures(
 
 /** Call it only within a turn. If it rejects, it has changed nothing. */
 export async function retryFailures(
-  state: QueueState,
-  lookup: JobLookup,
+  { state, lookup, isFull }: QueueStore,
   request: QueueOperation<'retryAll'>,
   nowMs: number,
 ): Promise<QueueAnswer<'retryAll'>> {
   const { table, changes } = state
   const { before, countedMs, error, group } = request
-  // The entry with its error shows when a job has failed, whatever the clock says. Only a copy of the job moves that error.
+  // The entry with its error shows when a job has failed, whatever the clock says. But a copy of the job moves that error, and a full index holds
+  // `before` back.
   const hadFailed = (slot: number): boolean => {
     const noteAt = table.double(slot, NOTE_AT)
     if (changes.jobs.get(table.double(slot, NUMBER)) !== undefined) return false
-    return noteAt < before || (noteAt === table.double(slot, RECORD_AT) && table.double(slot, TIME_MS) < countedMs)
+    const goesByTime = isFull || noteAt === table.double(slot, RECORD_AT)
+    return noteAt < before || (goesByTime && table.double(slot, TIME_MS) < countedMs)
   }
   const page = failedPage(table, request)
   let slots = page.filter(hadFailed)

@@ -18,7 +18,7 @@ interface Hold {
   readonly finishedMs: number
   /** Of the take in which the worker has run the job, or -1 if it has not. */
   readonly sequence: number
-  readonly untilMs: number
+  untilMs: number
 }
 
 /**
@@ -57,10 +57,22 @@ export class JobNotices {
       this.#wantedMs[index] = Math.min(this.#wantedMs[index], nowMs + HOOK_GRACE_MS)
       if (nowMs >= this.#wantedMs[index]) state.setHooks(state.hooks & ~hook)
     }
-    for (const [job, { untilMs }] of this.#holds) {
-      // The clock may have been set back.
-      if (untilMs > nowMs && untilMs <= nowMs + CONFIRM_MS) break
-      this.#giveBack(job)
+    for (const [job, hold] of this.#holds) {
+      if (hold.untilMs <= nowMs) this.#giveBack(job)
+      else if (hold.untilMs <= nowMs + CONFIRM_MS) break
+      // The clock has been set back.
+      else hold.untilMs = nowMs + CONFIRM_MS
+    }
+  }
+
+  /** Call when a worker's report is refused. Its confirmations wait behind that, so they are not overdue. */
+  renew(worker: number, nowMs: number): void {
+    if (!this.#held.has(worker)) return
+    for (const [job, hold] of [...this.#holds]) {
+      if (hold.worker !== worker) continue
+      hold.untilMs = nowMs + CONFIRM_MS
+      this.#holds.delete(job)
+      this.#holds.set(job, hold)
     }
   }
 

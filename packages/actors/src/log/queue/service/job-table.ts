@@ -161,7 +161,7 @@ export class JobList {
 export class JobTable {
   /** By job number. */
   readonly leases = new Map<number, Lease>()
-  /** By job number: see `NewJob.schedule`. Only those of unfinished jobs matter. */
+  /** By job number: see `NewJob.schedule`. A done job has none, because no retry can make it unfinished. */
   readonly schedules = new Map<number, string>()
   size = 0
   /** No slot from here on has been used. */
@@ -219,6 +219,7 @@ export class JobTable {
 
   setState(slot: number, state: number, crashes: number, timeMs: number): void {
     const before = this.stateOf(slot)
+    if (state === DONE && this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
     if (state < DONE) this.setDurationMs(slot, undefined)
     else if (before === RUNNING) this.setDurationMs(slot, Math.max(timeMs - this.double(slot, TIME_MS), 0))
     this.setInt(slot, FLAGS, (this.priorityOf(slot) << 16) | (Math.min(crashes, 0xff) << 8) | state)

@@ -58,6 +58,8 @@ export class QueueReplay {
   items = 0
   /** The ranges of offsets that could not be read. */
   readonly damage: [from: number, to: number][] = []
+  /** Only after damage: the jobs that replace another. The entry that removed the other may be lost. */
+  replacing: Set<number> | undefined
   readonly #addsUndecided: boolean
 
   private constructor(records: QueueRecords, head: EntryHead, from: number, addsUndecided: boolean) {
@@ -76,8 +78,9 @@ export class QueueReplay {
     const found = await findHead(records, first, end)
     const head = found ?? emptyHead(first)
     if (found === undefined && !addsUndecided) return new QueueReplay(records, head, first, false)
-    const replayFrom = async (from: number): Promise<QueueReplay> => {
+    const replayFrom = async (from: number, replacing?: Set<number>): Promise<QueueReplay> => {
       const replay = new QueueReplay(records, head, from, addsUndecided)
+      replay.replacing = replacing
       await replay.follow(end)
       replay.#requeueUnleased()
       return replay
@@ -85,7 +88,7 @@ export class QueueReplay {
     const start = Math.max(head.cleanedTo, first)
     const replay = await replayFrom(Math.max(head.replayFrom, start))
     // The damage may have hit the checkpoint. Each job has its record or a copy after `start`, so the whole log can do without it.
-    return replay.damage.length > 0 && head.replayFrom > start ? replayFrom(start) : replay
+    return replay.damage.length > 0 ? replayFrom(start, new Set()) : replay
   }
 
   /** Applies the log up to `end`. If this rejects, start a new replay. */
@@ -98,8 +101,13 @@ export class QueueReplay {
     const { offset } = record
     this.items++
     if (record.isEntry) this.#apply(record.entry(false), offset)
-    else if (offset < this.head.seen) this.table.add(record.newJob())
+    else if (offset < this.head.seen) this.#add(record.newJob())
     else if (this.#addsUndecided && !this.isFull) this.#addUndecided(record.newJob())
+  }
+
+  #add(job: NewJob): number {
+    if (job.replaces) this.replacing?.add(job.number)
+    return this.table.add(job)
   }
 
   /** Like `QueueState.admit`, it counts a job's wait from no earlier than its timestamp. */
@@ -123,13 +131,17 @@ export class QueueReplay {
     for (const number of removed.concat(duplicates)) {
       const slot = table.slotOf(number)
       if (slot >= 0) table.remove(slot)
+      this.replacing?.delete(number)
     }
   }
 
   #applyRow([number, state, tries, crashes, timeMs, lease, note, copy, durationMs]: Row, offset: number): void {
     const { table } = this
     let slot = table.slotOf(number)
-    if (slot < 0 && copy !== undefined) slot = table.add(newJobOf(number, copy, headersOf(copy[2])))
+    if (slot < 0 && copy !== undefined) slot = this.#add(newJobOf(number, copy, headersOf(copy[2])))
+    // A part may have added the job, and has no headers.
+    else if (copy !== undefined && this.replacing !== undefined && newJobOf(number, copy, headersOf(copy[2])).replaces)
+      this.replacing.add(number)
     if (slot < 0) return
     table.setState(slot, state, crashes, timeMs)
     if (durationMs !== undefined) table.setDurationMs(slot, durationMs)

@@ -366,7 +366,10 @@ export class QueueService {
     const { request } = call
     const { state } = this.#store
     const workers = this.#workers
-    if (this.#store.room.isShort && !this.#fits(request)) return this.#reject(call, noRoomError(this.#target.topic))
+    if (this.#store.room.isShort && !this.#fits(request)) {
+      if (request.op === 'report') workers.notices.renew(request.worker, nowMs)
+      return this.#reject(call, noRoomError(this.#target.topic))
+    }
     switch (request.op) {
       case 'take':
         return void workers.take(call as Call<'take'>, nowMs)
@@ -408,7 +411,7 @@ export class QueueService {
       case 'failures':
         return () => groupFailures(state.table, this.#store.lookup, request)
       case 'retryAll':
-        return retryFailures(state, this.#store.lookup, request, nowMs).then(
+        return retryFailures(this.#store, request, nowMs).then(
           (answer) => () => answer,
           (error) => this.#reject(call, error),
         )
@@ -443,12 +446,12 @@ export class QueueService {
       }
       return () => (slot < 0 ? null : job)
     }
-    if (slot < 0) return () => false
     if (request.op === 'cancel') {
-      this.#cancel(state.findSuperseded(idHash), nowMs)
+      const isEarlierCancelled = this.#cancel(state.findSuperseded(idHash), nowMs)
       const isCancelled = this.#cancel(slot, nowMs)
-      return () => isCancelled
+      return () => isCancelled || isEarlierCancelled
     }
+    if (slot < 0) return () => false
     const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
     // Otherwise an earlier copy of this request has revived the job, or another caller.
     if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) state.retry(slot, nowMs)

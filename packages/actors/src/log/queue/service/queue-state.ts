@@ -104,7 +104,7 @@ export class QueueState {
   readonly #ids: SlotIndex
   readonly #superseded: SlotIndex
   #supersededCount = 0
-  /** By the id of a schedule: its unfinished job. */
+  /** By the id of a schedule: how many of its jobs are unfinished. Only retries make that more than one. */
   readonly #occurrences = new Map<string, number>()
   readonly #ready: ReadyJobs
   readonly #suspects = new JobList()
@@ -114,7 +114,14 @@ export class QueueState {
   readonly #hidden = [0, 1, 2, DONE, FAILED].map(() => ({ jobs: new JobList(), count: 0 }))
   #rate: RateLimit | undefined
 
-  constructor(table: JobTable, settings: Partial<QueueSettings>, startedMs: number, nowMs: number) {
+  /** See `QueueReplay` for `replacing`. */
+  constructor(
+    table: JobTable,
+    settings: Partial<QueueSettings>,
+    startedMs: number,
+    nowMs: number,
+    replacing?: ReadonlySet<number>,
+  ) {
     this.table = table
     this.startedMs = startedMs
     this.#ids = new SlotIndex((slot) => table.int(slot, ID_HASH))
@@ -123,11 +130,11 @@ export class QueueState {
     for (const state of FINISHED) this.#finished[state] = new JobList()
     this.configure(settings)
     this.changes.hasSettings = false
-    this.#index(nowMs)
+    this.#index(nowMs, replacing)
   }
 
   /** Waiting jobs are queued in the order in which they were added, and delayed ones that are due join them by their times. */
-  #index(nowMs: number): void {
+  #index(nowMs: number, replacing: ReadonlySet<number> | undefined): void {
     const { table } = this
     const slots = new Array<number>(table.size)
     for (let slot = 0, count = 0; slot < table.slotsEnd; slot++) if (table.stateOf(slot) !== FREE) slots[count++] = slot
@@ -135,7 +142,7 @@ export class QueueState {
     slots.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))
     this.#ids.reserve(table.size)
     const idHash: IdHash = [0, 0, 0]
-    // Two jobs have one id only if a damaged entry was skipped. The later one takes it, unless the earlier has yet to finish.
+    // Two jobs have one id only if a damaged entry was skipped. The later one takes it if it replaces the earlier, or that has finished.
     for (const slot of slots) {
       if (table.hasLostId(slot)) {
         if (table.stateOf(slot) === RUNNING) this.#addSuperseded(slot)
@@ -143,15 +150,11 @@ export class QueueState {
       }
       for (let word = 0; word < idHash.length; word++) idHash[word] = table.int(slot, ID_HASH + word)
       const known = this.find(idHash)
-      const loser = known >= 0 && table.stateOf(known) < DONE ? slot : known
+      const isDuplicate = known >= 0 && table.stateOf(known) < DONE && !replacing?.has(table.double(slot, NUMBER))
+      const loser = isDuplicate ? slot : known
       if (loser >= 0 && loser === known) this.#ids.delete(known)
       if (loser !== slot) this.#ids.add(slot)
       if (loser >= 0) this.#drop(loser)
-    }
-    for (const [job, schedule] of table.schedules) {
-      const slot = table.slotOf(job)
-      if (slot < 0 || table.stateOf(slot) >= DONE) table.schedules.delete(job)
-      else this.#occurrences.set(schedule, Math.max(job, this.#occurrences.get(schedule) ?? 0))
     }
     const finished: number[] = []
     for (const slot of slots) {
@@ -207,7 +210,6 @@ export class QueueState {
       return -1
     }
     if (known >= 0) this.retire(known)
-    if (job.schedule !== undefined) this.#occurrences.set(job.schedule, job.number)
     const addedMs = Math.min(job.timestampMs, nowMs)
     this.#readyDue(addedMs)
     const slot = table.add(job)
@@ -261,6 +263,7 @@ export class QueueState {
       return this.#hidden[state].jobs.append(table, slot)
     }
     this.counts[state]++
+    if (state < DONE) this.#countOccurrence(slot, 1)
     if (state < RUNNING && this.#isBehind(slot)) return
     if (state >= DONE) this.finishedBytes[state] += table.bytesOf(slot)
     if (state === RUNNING) this.#ready.countRunning(slot, 1)
@@ -279,6 +282,7 @@ export class QueueState {
       return this.#hidden[state].jobs.remove(table, slot)
     }
     this.counts[state]--
+    if (state < DONE) this.#countOccurrence(slot, -1)
     if (state < RUNNING && this.#isBehind(slot)) return
     if (state >= DONE) this.finishedBytes[state] -= table.bytesOf(slot)
     if (state === RUNNING) {
@@ -296,15 +300,15 @@ export class QueueState {
     this.#exit(slot, state === RUNNING)
     this.table.setState(slot, state, crashes, timeMs)
     this.#enter(slot, wasRunning)
-    if (state >= DONE) this.#endOccurrence(slot)
   }
 
-  #endOccurrence(slot: number): void {
+  #countOccurrence(slot: number, change: 1 | -1): void {
     const { schedules } = this.table
-    if (schedules.size === 0) return
-    const job = this.table.double(slot, NUMBER)
-    const schedule = schedules.get(job)
-    if (schedules.delete(job) && this.#occurrences.get(schedule!) === job) this.#occurrences.delete(schedule!)
+    const schedule = schedules.size === 0 ? undefined : schedules.get(this.table.double(slot, NUMBER))
+    if (schedule === undefined) return
+    const count = (this.#occurrences.get(schedule) ?? 0) + change
+    if (count === 0) this.#occurrences.delete(schedule)
+    else this.#occurrences.set(schedule, count)
   }
 
   /** Makes the next entry store the job. Without a `note`, it keeps the one that it has. */
@@ -387,7 +391,6 @@ export class QueueState {
 
   #drop(slot: number): void {
     const { table, changes } = this
-    this.#endOccurrence(slot)
     const number = table.double(slot, NUMBER)
     changes.jobs.delete(number)
     changes.removed.push(number)

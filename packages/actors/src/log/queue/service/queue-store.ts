@@ -81,7 +81,7 @@ export class QueueStore {
     this.room = new QueueRoom(log.reserve)
     this.#tailItemsMax = Math.max(sooner(TAIL_ITEMS), 16)
     this.#jobsMax = port.jobsMax ?? INDEXED_JOBS_MAX
-    this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs())
+    this.state = new QueueState(replay.table, head.settings, head.startedMs, port.clock.dateMs(), replay.replacing)
     this.state.hooks = head.hooks ?? 0
     this.records = replay.records
     this.lookup = new JobLookup(log, replay.records)

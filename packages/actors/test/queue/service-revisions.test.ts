@@ -1,0 +1,116 @@
+// Scripted stories of replacements, schedules, hooks and bulk retries, for what `RevisionStory` reaches rarely or cannot check.
+
+import { describe, expect, test } from 'vitest'
+import { type Notice, ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
+import { CONFIRM_MS } from '#actors/log/queue/service/job-notices.js'
+import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
+import type { Added } from './memory-log.js'
+import { jobsOf, MIB, Script } from './script.js'
+import { TARGET, TICK_MS } from './service-world.js'
+
+const ERROR: [string, null] = ['error', null]
+const occurrence = (time: number): Added => ({ id: `tick@${time}`, overlap: 'skip', occurs: true })
+
+async function retryAll(world: Script): Promise<number> {
+  const { seen: before, nowMs } = await world.ask({ op: 'status' })
+  return (await world.ask({ op: 'retryAll', before, countedMs: nowMs!, limit: 100, after: null })).count
+}
+
+test.for(['service', 'successor'])('for a %s, a retried occurrence is unfinished again', async (who) => {
+  const world = new Script()
+  for (const time of [1, 2]) await world.finish([occurrence(time)], 'failed', ERROR)
+  expect(await retryAll(world)).toBe(2)
+  if (who === 'successor') world.crash()
+  const [first, second] = await world.take({ parallel: 2 })
+  await world.report([second], 'done')
+  world.add(occurrence(3))
+  const read = await new QueueReader(world.log).handle({ ...TARGET, op: 'get', id: 'tick@3' }, world.clock.dateMs())
+  expect([read, await world.get('tick@3')]).toEqual([null, null])
+  await world.report([first], 'done')
+  world.add(occurrence(4))
+  expect(await world.get('tick@4')).toMatchObject({ state: 'waiting' })
+})
+
+test('cancel reaches a replaced job that still runs after its replacement is gone', async () => {
+  const world = new Script()
+  const job = world.add({ id: 'a' })
+  await world.take()
+  const before = world.add({ id: 'a', replace: true }) + 1
+  expect(await world.ask({ op: 'clear', state: 'waiting', before })).toBe(1)
+  expect(await world.ask({ op: 'cancel', id: 'a' })).toBe(true)
+  expect((await world.clock.run(world.poll({ running: [job] })))!.cancelled).toEqual([job])
+})
+
+test('retryAll finds the jobs that have failed while the index is full', async () => {
+  const world = new Script({ jobsMax: 3 })
+  world.add(...jobsOf(5))
+  await world.report(await world.take({ parallel: 2 }), 'failed', ERROR)
+  expect(await retryAll(world)).toBe(2)
+})
+
+test.for(['waits', 'runs'])('a replacement survives a damaged entry, although its predecessor %s', async (what) => {
+  const world = new Script()
+  world.add({ id: 'a' })
+  await (what === 'runs' ? world.take() : world.configure({ keepMax: 10 }))
+  const job = world.add({ id: 'a', replace: true })
+  await world.counts()
+  const damaged = world.log.entries.at(-1)!
+  await world.configure({ keepMax: 20 })
+  damaged.isDamaged = true
+  world.crash()
+  expect((await world.take()).map(([number]) => number)).toEqual([job])
+  expect(world.codes).toEqual(['SEGMENT_CORRUPT'])
+})
+
+describe('a hook that is being called is not called again', () => {
+  const hooks = ON_FAILED
+
+  /** Fails a job in worker 1, and returns what worker 2 is given from then on. */
+  async function fail(world: Script): Promise<{ heard: Notice[]; delivered: number[] }> {
+    const job = world.add({ id: 'a' })
+    await world.take({ hooks })
+    world.beat()
+    const outcomes: Outcome[] = [[job, world.sequence, 'failed', 0, ERROR]]
+    const heard = (await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks }))!
+    expect(heard).toHaveLength(1)
+    const delivered: number[] = []
+    const listen = async (): Promise<void> => {
+      for (;;)
+        for (const { job } of (await world.poll({ worker: 2, parallel: 0, hooks }))?.notices ?? []) {
+          delivered.push(job)
+          await world.send({ op: 'report', worker: 2, outcomes: [], progress: [], heard })
+        }
+    }
+    void listen()
+    return { heard, delivered }
+  }
+
+  test('when the clock is set back, unless its confirmation is overdue', async () => {
+    const world = new Script()
+    const { delivered } = await fail(world)
+    world.clock.startDateMs -= 3_600_000
+    await world.clock.pass(CONFIRM_MS / 2)
+    expect(delivered).toEqual([])
+    await world.clock.pass(CONFIRM_MS)
+    expect(delivered).toHaveLength(1)
+  })
+
+  test('while its confirmation waits behind a result that does not fit on the disk', async () => {
+    const world = new Script()
+    const { heard, delivered } = await fail(world)
+    const job = world.add({ id: 'b' })
+    const sequence = world.sequence + 1
+    await world.take({ hooks })
+    world.roomBytes = MIB / 2
+    const outcomes: Outcome[] = [[job, sequence, 'done', 0, Buffer.alloc(MIB)]]
+    const report = () => world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks, heard })
+    for (let ms = 0; ms < 2 * CONFIRM_MS; ms += 10 * TICK_MS) {
+      await expect(report()).rejects.toMatchObject({ code: 'DISK_FULL' })
+      await world.clock.pass(10 * TICK_MS)
+    }
+    world.roomBytes = undefined
+    await report()
+    await world.clock.pass(2 * CONFIRM_MS)
+    expect([delivered, (await world.get('b'))!.state]).toEqual([[], 'done'])
+  })
+})
