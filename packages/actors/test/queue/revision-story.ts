@@ -1,5 +1,5 @@
-// One story of jobs that are replaced, removed, retried and skipped, and of their hooks. It checks what users can see, and reads the entries only to
-// learn what is durable.
+// One story of jobs that are replaced, removed, cancelled, cleared, retried and skipped, and of their hooks. It checks what users can see, and
+// reads the entries only to learn what is durable.
 
 import assert from 'node:assert/strict'
 import {
@@ -26,6 +26,8 @@ const IDS = ['a', 'b', 'c', 'd', 'e', 'f']
 const HOOKS = ON_DONE | ON_FAILED
 /** Longer than a notice waits for its confirmation. */
 const SETTLE_MS = 130_000
+/** A reserve with no room for an entry, none for a start, and little. */
+const ROOMS = [0, 30_000, 60_000, 200_000]
 
 interface Worker {
   readonly id: number
@@ -33,6 +35,15 @@ interface Worker {
   /** The jobs whose outcomes are not acknowledged, and whether their handlers still run. */
   readonly runs: Map<number, { id: string; isRunning: boolean }>
   isOver: boolean
+}
+
+interface Addition {
+  readonly id: string
+  readonly replace: boolean
+  /** Null while that is not known. */
+  isNew: boolean | null
+  hasStarted?: boolean
+  isExcused?: boolean
 }
 
 const nameOf = (id: string): string => id.split('@')[0]
@@ -43,17 +54,22 @@ export class RevisionStory {
   readonly #counts: TortureCounts
   readonly #trace: Trace | undefined
   readonly #workers: Worker[] = []
-  readonly #reader: QueueReader
-  /** By the text of an outcome, which is unique: the job, and how often a hook has been called. */
-  readonly #stored = new Map<string, { job: number; calls: number }>()
+  #reader: QueueReader
+  /** By the text of an outcome, which is unique: the job, its entry, and how often a hook has been called. */
+  readonly #stored = new Map<string, { job: number; offset: number; isDone: boolean; calls: number }>()
   /** By id or schedule: the highest number that has started. */
   readonly #started = new Map<string, number>()
-  /** By id: its last record, unless a removal has begun since. */
-  readonly #wanted = new Map<string, number>()
+  /** By offset, except for occurrences. A record `isExcused` if a request may have ended its job. */
+  readonly #added = new Map<number, Addition>()
   /** Retries take the notice from a job. */
   readonly #retried = new Set<number>()
   readonly #finished = new Set<number>()
   readonly #retries: boolean
+  /** What else may go wrong. */
+  readonly #extra: 'full disk' | 'lost end' | undefined
+  /** The log does not lose what is below this offset. */
+  #setUpEnd = 0
+  #losses = 0
   #faults: number
   #hadFaults: boolean
   #serial = 0
@@ -71,6 +87,7 @@ export class RevisionStory {
     this.#faults = [0, 0.01, 0.04][below(random, 3)]
     this.#hadFaults = this.#faults > 0
     this.#retries = random() < 0.4
+    this.#extra = ([undefined, undefined, 'full disk', 'lost end'] as const)[below(random, 4)]
     world.delayMs = (call) => (call === 'append' ? 20 : 1) * random() ** 3
     world.faultOf = (call) =>
       call === 'append' && random() < this.#faults ? (random() < 0.5 ? 'crash' : 'late') : undefined
@@ -106,7 +123,7 @@ export class RevisionStory {
       if (notice & HIDDEN) this.#count('(hidden)')
       this.#finished.add(job)
       const text = note && (Array.isArray(note) ? note[0] : textOf(note))
-      if (text && !this.#stored.has(text)) this.#stored.set(text, { job, calls: 0 })
+      if (text && !this.#stored.has(text)) this.#stored.set(text, { job, offset, isDone: state === DONE, calls: 0 })
     }
   }
 
@@ -117,8 +134,9 @@ export class RevisionStory {
   ): Promise<QueueAnswer<Op>> {
     for (;;) {
       const answer = await this.#send<Op>(request, worker).catch((error) => {
-        if (error.code !== 'ASK_TIMEOUT') this.#fail(error)
-        return this.#world.clock.sleep(20).then(() => 'failed' as const)
+        if (error.code === 'DISK_FULL') this.#count('(refused)')
+        else if (error.code !== 'ASK_TIMEOUT') this.#fail(error)
+        return this.#world.clock.sleep(error.code === 'DISK_FULL' ? 500 : 20).then(() => 'failed' as const)
       })
       if (answer !== 'failed') return answer
     }
@@ -129,12 +147,21 @@ export class RevisionStory {
     await world.clock.sleep(random())
     if (worker?.isOver) return never
     if (random() < this.#faults) throw outage()
-    const deliver = (): Promise<QueueAnswer<Op>> => world.send<Op>(request, worker?.id ?? -1)
+    const deliver = (): Promise<QueueAnswer<Op>> =>
+      world.send<Op>(request, worker?.id ?? -1).finally(() => this.#excuse(request as QueueOperation))
     if (random() < this.#faults) world.clock.after(500 * random(), () => worker?.isOver || deliver().catch(() => {}))
     const answer = await deliver()
     await world.clock.sleep(random())
     if (random() < this.#faults) throw outage()
     return worker?.isOver ? never : answer
+  }
+
+  /** Call when a request has ended. A `cancel` names no job, so a late repeat also ends a replacement. */
+  #excuse(request: QueueOperation): void {
+    if (request.op !== 'remove' && request.op !== 'cancel' && request.op !== 'clear') return
+    for (const [job, added] of this.#added)
+      if (request.op === 'clear') added.isExcused ||= request.state === 'delayed' && job < request.before
+      else added.isExcused ||= added.id === request.id && (request.op === 'cancel' || job === request.job)
   }
 
   #startWorker(hooks: number): void {
@@ -176,6 +203,7 @@ export class RevisionStory {
       assert(job >= (this.#started.get(name) ?? 0), `job ${job} starts after its replacement`)
     }
     this.#started.set(name, job)
+    if (id === name) this.#added.get(job)!.hasStarted = true
     const run = { id, isRunning: true }
     worker.runs.set(job, run)
     await this.#world.clock.sleep(600 * random() ** 3)
@@ -210,20 +238,86 @@ export class RevisionStory {
     this.#world.services.endProcess(worker.id)
   }
 
+  async #add(id: string, input: string, replace: boolean): Promise<void> {
+    const [world, random, losses] = [this.#world, this.#random, this.#losses]
+    const dueAt = random() < 0.2 ? world.clock.dateMs() + below(random, 3000) : undefined
+    const job = world.add({ id, input, replace, dueAt, priority: below(random, 2) })
+    const added: Addition = { id, replace, isNew: replace || null }
+    this.#added.set(job, added)
+    const [isNew] = await this.#insist({ op: 'areNew', offsets: [job] })
+    assert(!replace || isNew !== false || losses < this.#losses, `replacement ${job} is called a duplicate`)
+    if (!replace && losses === this.#losses) added.isNew = isNew
+  }
+
+  async #remove(id: string): Promise<void> {
+    const losses = this.#losses
+    const job = await this.#insist({ op: 'remove', id, job: null })
+    if (job === null) return
+    await this.#insist({ op: 'remove', id, job })
+    const left = await this.#insist({ op: 'get', id })
+    assert(left?.job !== job || losses < this.#losses, `job ${job} is still there`)
+  }
+
+  async #cancel(id: string): Promise<void> {
+    const losses = this.#losses
+    const before = await this.#insist({ op: 'get', id })
+    if (!(await this.#insist({ op: 'cancel', id }))) return
+    this.#count('(cancelled)')
+    const after = await this.#insist({ op: 'get', id })
+    if (after !== null && after.job === before?.job && losses === this.#losses)
+      assert(after.state === 'cancelled' || after.isCancelling, `job ${after.job} is not cancelled`)
+  }
+
+  /** Fills the disk, or frees it. */
+  #fill(): void {
+    const world = this.#world
+    world.roomBytes = world.roomBytes === undefined ? ROOMS[below(this.#random, ROOMS.length)] : undefined
+    this.#count('full disk')
+  }
+
+  /** The power fails, so the workers end too. */
+  #loseEnd(): void {
+    const world = this.#world
+    const end = Math.max(world.syncedEnd, this.#setUpEnd, world.log.end() - below(this.#random, 20))
+    const living = this.#living
+    for (const worker of living) worker.isOver = true
+    world.loseEnd(end)
+    this.#count('lost end')
+    this.#losses++
+    this.#hadFaults = true
+    this.#reader = new QueueReader(world.log)
+    this.#started.clear()
+    for (const [text, { offset }] of this.#stored) if (offset >= end) this.#stored.delete(text)
+    // The next service decides again about the records that no entry covers.
+    const { seen } = world.log.entries.at(-1)!.entry!
+    for (const [job, added] of this.#added)
+      if (job >= end) this.#added.delete(job)
+      else if (job >= seen && !added.replace) added.isNew = null
+    for (const { hooks } of living) this.#startWorker(hooks)
+  }
+
+  #checkAdded(): void {
+    const replaced = new Set<string>()
+    for (const [job, { id, replace, isNew, hasStarted, isExcused }] of [...this.#added].reverse()) {
+      assert(isNew !== false || !hasStarted, `duplicate ${job} has run`)
+      assert(!isNew || hasStarted || isExcused || replaced.has(id), `job ${job} has never run`)
+      if (replace) replaced.add(id)
+    }
+  }
+
   async #act(): Promise<void> {
     const [world, random] = [this.#world, this.#random]
     const [id, dice] = [IDS[below(random, IDS.length)], random()]
     const input = `input ${this.#serial++}`.padEnd(400 * random() ** 3, '.')
-    if (dice < 0.55) {
-      const dueAt = random() < 0.2 ? world.clock.dateMs() + below(random, 3000) : undefined
-      this.#wanted.set(id, world.add({ id, input, replace: true, dueAt, priority: below(random, 2) }))
-    } else if (dice < 0.75) world.add({ id: `tick@${this.#serial}`, input, overlap: 'skip', occurs: true })
+    if (this.#extra !== undefined && random() < 0.03) return this.#extra === 'lost end' ? this.#loseEnd() : this.#fill()
+    if (dice < 0.55) await this.#add(id, input, dice < 0.4)
+    else if (dice < 0.72) world.add({ id: `tick@${this.#serial}`, input, overlap: 'skip', occurs: true })
+    else if (dice < 0.8) await this.#remove(id)
+    else if (dice < 0.83) await this.#cancel(id)
     else if (dice < 0.85) {
-      const job = await this.#insist({ op: 'remove', id, job: null })
-      if (job === null) return
-      if (this.#wanted.get(id) === job) this.#wanted.delete(id)
-      await this.#insist({ op: 'remove', id, job })
-      assert.notEqual((await this.#insist({ op: 'get', id }))?.job, job, `job ${job} is still there`)
+      const state = (['done', 'failed', 'failed', 'cancelled', 'delayed'] as const)[below(random, 5)]
+      if (await this.#insist({ op: 'clear', state, before: (await this.#insist({ op: 'counts' })).seen }))
+        this.#count('(cleared)')
     } else if (dice < 0.9 && this.#retries) {
       const { seen: before, nowMs } = await this.#insist({ op: 'status' })
       const countedMs = nowMs!
@@ -255,16 +349,19 @@ export class RevisionStory {
     this.#startWorker(HOOKS)
     while (world.log.entries.at(-1)!.entry!.hooks !== HOOKS) await this.#pass(100)
     for (let others = below(random, 3); others > 0; others--) this.#startWorker(below(random, HOOKS + 1))
+    this.#setUpEnd = world.log.end()
     for (let step = 0; step < STEPS; step++) {
       this.#act().catch(this.#fail)
       await this.#pass(300 * random() ** 3)
     }
     this.#faults = 0
+    world.roomBytes = undefined
     await this.#pass(SETTLE_MS)
     assert.deepEqual((await settled({ op: 'counts' })).counts.slice(0, 3), [0, 0, 0], 'all jobs finish')
-    for (const [id, job] of this.#wanted) assert.equal(this.#started.get(id), job, `the last job of ${id} has run`)
-    for (const [text, { job, calls }] of this.#stored) {
-      assert(calls > 0 || this.#retried.has(job), `no hook has heard of '${text}'`)
+    this.#checkAdded()
+    for (const [text, { job, isDone, calls }] of this.#stored) {
+      const mayBeUnheard = this.#retried.has(job) || (isDone && this.#extra === 'full disk')
+      assert(calls > 0 || mayBeUnheard, `no hook has heard of '${text}'`)
       assert(calls <= 1 || this.#hadFaults, `${calls} hooks have heard of '${text}'`)
     }
     const last = world.add({ id: `tick@${++this.#serial}`, overlap: 'skip', occurs: true })

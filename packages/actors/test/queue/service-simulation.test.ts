@@ -40,5 +40,6 @@ test('replacements, removals, schedules and hooks keep their promises through cr
   )
   expect(failed).toEqual([])
   const expected = ['(checkpoint)', '(copy)', '(hidden)', '(superseded)', '(skipped)', '(delivered)', '(retried)']
+  expected.push('(cancelled)', '(cleared)', '(refused)', 'lost end')
   if (hasEnoughSeeds(counts, seeds)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(expected))
 })
