@@ -364,8 +364,8 @@ export class JobTable {
     this.#free.append(this, slot)
   }
 
-  /** The jobs in so many pages from the slot `from` on, without their leases. */
-  dump(from: number, pages = 1): TablePart {
+  /** The jobs in so many pages from the slot `from` on, without their leases. Adds the hidden ones to `hidden`. */
+  dump(from: number, pages = 1, hidden: number[] = []): TablePart {
     const end = Math.min(from + pages * PAGE_ROWS, this.slotsEnd)
     const rows = new Int32Array(Math.max(end - from, 0) * STORED_INTS)
     const tenants = new Map<number, string>()
@@ -376,6 +376,7 @@ export class JobTable {
       const page = this.#ints[slot >>> PAGE_SHIFT]
       const at = (slot & (PAGE_ROWS - 1)) * ROW_INTS
       if ((page[at + FLAGS] & 0xff) === FREE) continue
+      if (this.isHidden(slot)) hidden.push(this.double(slot, NUMBER))
       if (slot < this.#durations.length) durations[length / STORED_INTS] = this.#durations[slot]
       const schedule = this.schedules.size === 0 ? undefined : this.schedules.get(this.double(slot, NUMBER))
       if (schedule !== undefined) schedules.push([this.double(slot, NUMBER), schedule])

@@ -59,6 +59,8 @@ export interface Entry extends EntryHead {
   rows: Row[]
   removed: number[]
   duplicates: number[]
+  /** The hidden jobs in `part` and `rows`. 0.7.0 would give them their ids back, so it reads them as removed. */
+  hidden?: number[] | undefined
 }
 
 /** An entry as it is stored. */
@@ -79,6 +81,8 @@ type PackedEntry = [
   rows: Row[],
   removed: number[],
   duplicates: number[],
+  /** How many numbers at the end of `removed` are `hidden` instead. */
+  hiddenCount?: number,
 ]
 
 /** The work of replaying an entry's rows, as a number of jobs' records. Those take longer, because their ids are hashed. */
@@ -92,10 +96,11 @@ export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
   const { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer } = entry
   const head: PackedEntry[1] = [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer]
   if (entry.hooks) head.push(entry.hooks)
-  const key = pack(
-    [VERSION, head, entry.part, entry.rows, entry.removed, entry.duplicates] satisfies PackedEntry,
-    'entry',
-  )
+  const { part, rows, removed, duplicates, hidden } = entry
+  const packed: PackedEntry = hidden?.length
+    ? [VERSION, head, part, rows, removed.concat(hidden), duplicates, hidden.length]
+    : [VERSION, head, part, rows, removed, duplicates]
+  const key = pack(packed, 'entry')
   const origin = { producerId: QUEUE_PRODUCER_ID, producerEpoch: 0, sequenceFirst: 0, timestampMs }
   const { region, length } = encodeBatch([{ key, headers: CONTROL_HEADERS, value: null }], origin)
   stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
@@ -108,11 +113,11 @@ const viewingPackr = new Packr({ useRecords: false })
 /** Unless the entry `isKept`, its bytes are views of `key`. */
 export function decodeEntry(key: Uint8Array, offset: number, isKept = true): Entry {
   const packed = isKept ? unpack(key) : viewingPackr.unpack(key)
-  const [version, head, part, rows, removed, duplicates] = packed as PackedEntry
+  const [version, head, part, rows, removed, duplicates, hiddenCount] = packed as PackedEntry
   if (version !== VERSION)
     throw new WalrusError('FORMAT_VERSION', `the queue's entry at offset ${offset} needs a newer release; upgrade`)
   const [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer, hooks] = head
-  const entry = {
+  const entry: Entry = {
     seen,
     cleanedTo,
     logBytes,
@@ -126,6 +131,7 @@ export function decodeEntry(key: Uint8Array, offset: number, isKept = true): Ent
     removed,
     duplicates,
   }
+  if (hiddenCount) entry.hidden = removed.splice(-hiddenCount)
   return hooks === undefined ? entry : { ...entry, hooks }
 }
 

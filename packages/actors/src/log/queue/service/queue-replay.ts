@@ -61,6 +61,7 @@ export class QueueReplay {
   /** Only after damage: the jobs that replace another. The entry that removed the other may be lost. */
   replacing: Set<number> | undefined
   readonly #addsUndecided: boolean
+  readonly #hidden = new Set<number>()
 
   private constructor(records: QueueRecords, head: EntryHead, from: number, addsUndecided: boolean) {
     this.records = records
@@ -120,7 +121,7 @@ export class QueueReplay {
   }
 
   #apply(entry: Entry, offset: number): void {
-    const { part, rows, removed, duplicates, ...head } = entry
+    const { part, rows, removed, duplicates, hidden = [], ...head } = entry
     const { table } = this
     if (head.seen >= this.head.seen) this.head = head
     this.entryAt = offset
@@ -128,7 +129,10 @@ export class QueueReplay {
     if (part !== null) table.load(part)
     for (const row of rows) this.#applyRow(row, offset)
     for (const number of duplicates) this.duplicates.add(number)
-    for (const number of removed.concat(duplicates)) {
+    for (const number of hidden) this.#hidden.add(number)
+    // Without hooks they are not needed, and a service of 0.7.0 may have trimmed their records.
+    for (const number of removed.concat(duplicates).concat(head.hooks ? [] : [...this.#hidden])) {
+      this.#hidden.delete(number)
       const slot = table.slotOf(number)
       if (slot >= 0) table.remove(slot)
       this.replacing?.delete(number)

@@ -243,7 +243,8 @@ export class QueueStore {
     const { state, seen } = this
     const { copies, cleanedTo, logBytes, isTrimDue: trims } = this.cleaner
     const { table } = state
-    const part = this.#isCheckpointDue ? this.#nextPart() : null
+    const hidden: number[] = []
+    const part = this.#isCheckpointDue ? this.#nextPart(hidden) : null
     const { changes } = state
     const { removed, duplicates } = changes
     const rows: Row[] = []
@@ -262,6 +263,7 @@ export class QueueStore {
       const durationMs = row[7] && table.durationMsOf(slot)
       if (durationMs !== undefined) row[8] = durationMs
       rows.push(row)
+      if (table.isHidden(slot)) hidden.push(number)
     }
     const { startedMs, given: settings, hooks } = state
     const [replayFrom, jobs] = [this.#replayFrom, table.size]
@@ -280,6 +282,7 @@ export class QueueStore {
         rows,
         removed,
         duplicates,
+        hidden,
       },
       this.#port.clock.dateMs(),
     )
@@ -312,13 +315,13 @@ export class QueueStore {
     this.#count(offset, bytes)
   }
 
-  /** The last part is followed by the leases, which parts do not have. */
-  #nextPart(): TablePart {
+  /** The last part is followed by the leases, which parts do not have. Adds the part's hidden jobs to `hidden`. */
+  #nextPart(hidden: number[]): TablePart {
     const { table } = this.state
     if (this.#checkpoint === undefined) this.#tailItems = 0
     const checkpoint = this.#checkpoint ?? { from: this.seen, slot: 0 }
     const pages = this.cleaner.copies.size === 0 && this.isCheckpointBehind ? PART_PAGES_MAX : 1
-    const part = table.dump(checkpoint.slot, pages)
+    const part = table.dump(checkpoint.slot, pages, hidden)
     checkpoint.slot += pages * PAGE_ROWS
     this.#checkpoint = checkpoint.slot < table.slotsEnd ? checkpoint : undefined
     if (this.#checkpoint !== undefined) return part
