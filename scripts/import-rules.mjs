@@ -47,7 +47,7 @@ export const IMPORT_RULES = {
       'runtime/** log/{common,values,lanes,client,append,read,transaction,groups/**}',
     'log/schedule': 'runtime/** log/{common,values,client,append}',
     'log/queue/service': 'runtime runtime/messages log/{common,values,read}',
-    'log/queue': 'runtime/** log/{common,values,client,groups/**,queue/service}',
+    'log/queue': 'runtime/** log/{common,values,client,groups/**,schedule,queue/service}',
     'log/raw/{raw-partition,raw-reader,read-positions}.ts': 'runtime/** log/{common,lanes,pool,client,append}',
     'log/host': 'runtime/** log/{common,client}',
     'log/host/stats': 'runtime/** log/{common,lanes,pool,write,client}',

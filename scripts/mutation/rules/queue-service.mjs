@@ -26,7 +26,7 @@ export const QUEUE_SERVICE_RULES = [
   inSeeds('invariant 2: only an offered start is answered early', [SERVICE, 'if («take === offered»)', 'true']),
   inScript('a successor honours it', 'invariant 2: a successor assumes that the offer was used', [
     STORE,
-    'if («offer !== null && slot >= 0»)',
+    'if («this.#isOpening» && this.offer !== null',
     'false',
   ]),
   inScript('replaces an expired one', 'invariant 2: no offer for a job that replaces another', [
