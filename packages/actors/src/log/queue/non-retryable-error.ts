@@ -1,8 +1,9 @@
-/** Marks the class, so that a worker also recognizes that of another copy of the package. */
-export const NON_RETRYABLE = Symbol.for('walrus.NonRetryableError')
+/** An own field, because an error from another thread has lost its class and its symbols. It also identifies one from another copy of the package. */
+export const NON_RETRYABLE = 'walrusNonRetryable'
 
 /**
- * Throw it, or an instance of a subclass, in a job's handler to fail the job now, whatever `retryMs` says.
+ * Throw it, or an instance of a subclass, in a job's handler to fail the job now, whatever `retryMs` says. As another error's `cause`, it has no
+ * effect.
  *
  * @example
  * ```js
@@ -13,10 +14,12 @@ export class NonRetryableError extends Error {
   /** Takes the same arguments as `Error`. */
   constructor(message?: string, options?: { cause?: unknown }) {
     super(message, options)
+    Object.assign(this, { [NON_RETRYABLE]: true })
   }
 }
 
-Object.defineProperties(NonRetryableError.prototype, {
-  name: { value: 'NonRetryableError', writable: true, configurable: true },
-  [NON_RETRYABLE]: { value: true },
+Object.defineProperty(NonRetryableError.prototype, 'name', {
+  value: 'NonRetryableError',
+  writable: true,
+  configurable: true,
 })
