@@ -310,16 +310,16 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 
   /**
-   * Removes a job in any state, and frees its id. Resolves to false if no job with this id is kept. A running job is cancelled, and a new job with
-   * its id starts only after that handler has ended.
+   * Removes a job in any state, and frees its id. Resolves to false if no job with this id is kept, which after a failover may be this call's own
+   * doing. A running job is cancelled, and a new job with its id starts only after that handler has ended.
    */
   async remove(id: string, options?: CallOptions): Promise<boolean> {
     checkId(id)
     this.#service.client.requireWritable('changing a queue')
     await unlessAborted(signalOf(options), this.#service.useRevisions())
     const job = await this.#change({ op: 'remove', id, job: null }, options)
-    if (job !== null) await this.#change({ op: 'remove', id, job }, options)
-    return job !== null
+    // Another caller may have removed it since.
+    return job !== null && (await this.#change({ op: 'remove', id, job }, options)) !== null
   }
 
   /** Gives a failed or cancelled job all its attempts again. Resolves to false for any other. */
