@@ -2,12 +2,15 @@ import { shown, type Timer } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { after } from '../../runtime/timers.js'
+import { inTraceOf } from '../../runtime/tracing/records.js'
 import { HOOK_MS_MAX, type Notice, ON_DONE, ON_FAILED, type SentJob } from '../common/queue.js'
 import { summaryOf } from '../groups/each/each-options.js'
 import type { RunHost } from './job-run.js'
 import { jobInfoOf } from './job-values.js'
+import { headersOf } from './service/queue-format.js'
+import type { Watched } from './thread-watch.js'
 
-type HookHost = Pick<RunHost, 'topic' | 'codec' | 'options' | 'isCausedByShutdown'>
+type HookHost = Pick<RunHost, 'topic' | 'codec' | 'options' | 'watch' | 'wordAt' | 'isCausedByShutdown'>
 
 /** Calls a worker's `onDone` and `onFailed`, beside its jobs. */
 export class JobHooks {
@@ -17,8 +20,10 @@ export class JobHooks {
   readonly heard: Notice[] = []
   readonly #host: HookHost
   readonly #onEnded: () => void
-  /** By notice: the time limits of the calls that have yet to end. */
-  readonly #calls = new Map<string, Timer>()
+  /** The calls that have yet to end, with their time limits. */
+  readonly #calls = new Map<Watched, Timer>()
+  /** Their notices. */
+  readonly #notices = new Set<string>()
   #hasWarned = false
 
   /** `onEnded` is called when a call has ended. */
@@ -35,20 +40,21 @@ export class JobHooks {
 
   /** Does nothing if the worker lacks that hook. A job that `isOwn` has just finished in this worker. */
   call(sent: SentJob, isOwn: boolean): void {
-    const { codec, options } = this.#host
+    const { topic, codec, options, watch, wordAt } = this.#host
     const name = sent.state === 'done' ? 'onDone' : 'onFailed'
     const [hook, key] = [options[name], `${sent.job} ${sent.timeMs}`]
     // A new service delivers again what its predecessor has not seen confirmed.
-    if (hook === undefined || (this.#calls.has(key) && !isOwn)) return
+    if (hook === undefined || (this.#notices.has(key) && !isOwn)) return
     const job = jobInfoOf(codec, sent)
     const { id } = job
-    let timer: Timer | undefined
+    // Otherwise a job that runs beside the hook would be blamed if the hook blocked the thread.
+    const call: Watched = { job: sent.job, wordAt, name: `${name} of queue ${topic}`, excusedMs: 0, blockedMs: 0 }
     let hasEnded = false
     const end = (problem?: string, isHeard = true): void => {
       if (hasEnded) return
       hasEnded = true
-      timer?.cancel()
-      if (this.#calls.get(key) === timer) this.#calls.delete(key)
+      this.#forget(call)
+      this.#notices.delete(key)
       if (isHeard) this.heard.push([sent.job, sent.timeMs])
       if (isHeard && problem !== undefined) this.#maybeWarn(`${name} ${problem} for job ${shown(id)}`)
       this.#onEnded()
@@ -57,15 +63,24 @@ export class JobHooks {
     const fail = (error: unknown): void => end(`has thrown ${summaryOf(error)}`, !this.#host.isCausedByShutdown(error))
     inNoContext(() => {
       try {
-        const called: unknown = hook(job)
+        watch.begin(call)
+        const called = inTraceOf({ headers: headersOf(sent.record?.[2] ?? null) }, () => hook(job))
         if (typeof (called as PromiseLike<unknown> | undefined)?.then !== 'function') return end()
-        timer = after(HOOK_MS_MAX, () => end(`has not ended within ${HOOK_MS_MAX / 1000} s`))
-        this.#calls.set(key, timer)
+        watch.look()
+        const timer = after(HOOK_MS_MAX, () => end(`has not ended within ${HOOK_MS_MAX / 1000} s`))
+        this.#calls.set(call, timer)
+        this.#notices.add(key)
         Promise.resolve(called).then(() => end(), fail)
       } catch (error) {
         fail(error)
       }
     })
+  }
+
+  #forget(call: Watched): void {
+    this.#calls.get(call)?.cancel()
+    this.#calls.delete(call)
+    this.#host.watch.end(call)
   }
 
   #maybeWarn(what: string): void {
@@ -76,7 +91,6 @@ export class JobHooks {
   }
 
   close(): void {
-    for (const timer of this.#calls.values()) timer.cancel()
-    this.#calls.clear()
+    for (const call of this.#calls.keys()) this.#forget(call)
   }
 }

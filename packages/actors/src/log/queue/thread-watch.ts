@@ -14,7 +14,7 @@ const PULSE_MS = 100
 /** A longer time without a pulse is a block. */
 const BLOCK_MS = 2 * PULSE_MS
 
-/** One call of a handler. */
+/** One call of a handler or a hook. */
 export interface Watched {
   readonly job: number
   /** Of its worker; see `WorkerWords`. */
