@@ -1,12 +1,12 @@
 // Scripted stories of replacements, schedules, hooks and bulk retries, for what `RevisionStory` reaches rarely or cannot check.
 
 import { describe, expect, test } from 'vitest'
-import { type Notice, ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
+import { type Notice, ON_FAILED, type Outcome, type SentJob } from '#actors/log/common/queue.js'
 import { CONFIRM_MS } from '#actors/log/queue/service/job-notices.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { Added } from './memory-log.js'
-import { jobsOf, MIB, Script } from './script.js'
-import { TARGET, TICK_MS } from './service-world.js'
+import { EAGER, jobsOf, MIB, Script } from './script.js'
+import { grantsOf, TARGET, TICK_MS } from './service-world.js'
 
 const ERROR: [string, null] = ['error', null]
 const occurrence = (time: number): Added => ({ id: `tick@${time}`, overlap: 'skip', occurs: true })
@@ -39,6 +39,68 @@ test('cancel reaches a replaced job that still runs after its replacement is gon
   expect(await world.ask({ op: 'clear', state: 'waiting', before })).toBe(1)
   expect(await world.ask({ op: 'cancel', id: 'a' })).toBe(true)
   expect((await world.clock.run(world.poll({ running: [job] })))!.cancelled).toEqual([job])
+})
+
+test('remove cancels a running job that is replaced between its two requests', async () => {
+  const world = new Script()
+  const job = world.add({ id: 'a' })
+  await world.take()
+  expect(await world.ask({ op: 'remove', id: 'a', job: null })).toBe(job)
+  const next = world.add({ id: 'a', replace: true })
+  await world.ask({ op: 'remove', id: 'a', job })
+  expect((await world.clock.run(world.poll({ running: [job] })))!.cancelled).toEqual([job])
+  expect((await world.take()).map(([number]) => number)).toEqual([next])
+  await world.ask({ op: 'remove', id: 'a', job })
+  expect(await world.get('a')).toMatchObject({ job: next, isCancelling: false })
+})
+
+test.for([
+  ['is kept', 60_000],
+  ['has expired', 0],
+] as const)('of the letters of a replaced job that %s, the newest runs last, and once', async ([, keepFailedMs]) => {
+  const world = new Script(EAGER)
+  await world.configure({ keepFailedMs })
+  const letters: Added[] = []
+  for (const input of ['1', '2', '3']) {
+    const job: Added = { id: 'a', input, replace: true }
+    letters.push({ ...job, isRedriven: true, failed: [world.add(job), 0] })
+    await world.report(await world.take(), 'failed', ERROR)
+  }
+  const ran: string[] = []
+  for (const letter of [...letters, letters[2], letters[0]]) {
+    // The successor finds the earlier letter's job in a checkpoint.
+    await world.litter(20_000)
+    world.crash()
+    const job = world.add(letter)
+    const read = await new QueueReader(world.log).handle({ ...TARGET, op: 'get', id: 'a' }, world.clock.dateMs())
+    const [isNew] = await world.ask({ op: 'areNew', offsets: [job] })
+    expect((read as SentJob).job === job).toBe(isNew)
+    if (!isNew) continue
+    ran.push(letter.input!)
+    await world.report(await world.take(), 'done')
+  }
+  expect(ran).toEqual(keepFailedMs === 0 ? ['1', '2', '3'] : ['3'])
+})
+
+test('a worker gets no more calls of its hook at once than its parallel allows, and the others later', async () => {
+  const [world, hooks, parallel] = [new Script(), ON_FAILED, 50]
+  const held: Notice[] = []
+  world.add(...jobsOf(500))
+  for (let left = 500; left > 0; left -= parallel) {
+    const reply = (await world.clock.run(world.poll({ parallel, hooks })))!
+    const outcomes = grantsOf(reply).map(([job]): Outcome => [job, world.sequence, 'failed', 0, ERROR])
+    expect([outcomes.length, reply.notices]).toEqual([parallel, undefined])
+    held.push(...(await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks }))!)
+  }
+  const rounds: number[] = []
+  for (let left = 500; left > 0; left -= rounds.at(-1)!) {
+    if (held.length === 0)
+      for (const { job, timeMs } of (await world.clock.run(world.poll({ parallel, hooks })))!.notices!)
+        held.push([job, timeMs])
+    rounds.push(held.length)
+    await world.ask({ op: 'report', worker: 1, outcomes: [], progress: [], hooks, heard: held.splice(0) })
+  }
+  expect(rounds).toEqual([200, 200, 100])
 })
 
 test('retryAll finds the jobs that have failed while the index is full', async () => {

@@ -7,11 +7,17 @@ const NEVER = Number.POSITIVE_INFINITY
 export const HOOK_GRACE_MS = 60_000
 /** A notice that is not confirmed by then never arrived, or its worker is blocked. */
 export const CONFIRM_MS = 2 * HOOK_MS_MAX
-/** A worker gets no notices of its own outcomes while it holds so many, and no others while it holds a tenth as many. */
-const HELD_MAX = 10_000
+/** The limit on a worker's notices, so that an outage does not flood what its hook calls. The others wait in the log. */
+const heldMax = (parallel: number): number => 100 + 2 * parallel
 /** A hook can crash its worker. So after this many deliveries a notice is delivered alone, and after the last it is dropped. */
 const SHARED_DELIVERIES = 3
 export const DELIVERIES_MAX = 10
+
+/** What notices need of a worker. */
+interface Listener {
+  readonly id: number
+  readonly slots: number
+}
 
 interface Hold {
   readonly worker: number
@@ -85,13 +91,13 @@ export class JobNotices {
   }
 
   /** Call when a worker's outcome has been applied. It has the input and the result, so it need not be sent them. */
-  onOutcome(job: number, worker: number, sequence: number, hooks: number, nowMs: number): void {
+  onOutcome(job: number, { id: worker, slots }: Listener, sequence: number, hooks: number, nowMs: number): void {
     const { table } = this.#store.state
     const slot = table.slotOf(job)
     if (slot < 0 || table.noticeOf(slot) === 0 || (hooks & hookOf(table.stateOf(slot))) === 0) return
     // The job has failed before, and was retried.
     this.#release(job)
-    if ((this.#held.get(worker)?.all ?? 0) < HELD_MAX) this.#hold(job, slot, worker, sequence, nowMs)
+    if ((this.#held.get(worker)?.all ?? 0) < heldMax(slots)) this.#hold(job, slot, worker, sequence, nowMs)
   }
 
   /** The notice that `onOutcome` has left with the worker, so that a repeated report gets the same answer. */
@@ -101,7 +107,7 @@ export class JobNotices {
   }
 
   /** Gives notices to a worker's take, and returns the numbers of their jobs. */
-  deliver(worker: number, hooks: number, bytesMax: number, nowMs: number): number[] {
+  deliver({ id: worker, slots }: Listener, hooks: number, bytesMax: number, nowMs: number): number[] {
     const { state } = this.#store
     const { table } = state
     const jobs: number[] = []
@@ -122,7 +128,7 @@ export class JobNotices {
           continue
         }
         const isAlone = deliveries >= SHARED_DELIVERIES
-        if (bytes >= bytesMax || (held?.all ?? 0) >= HELD_MAX / 10 || (isAlone && held?.taken)) return jobs
+        if (bytes >= bytesMax || (held?.all ?? 0) >= heldMax(slots) || (isAlone && held?.taken)) return jobs
         this.#release(job)
         this.#hold(job, slot, worker, -1, nowMs)
         state.countDelivery(slot)

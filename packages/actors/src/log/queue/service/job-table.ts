@@ -75,6 +75,9 @@ export interface NewJob {
   bytes: number
   isRedriven: boolean
   replaces?: boolean | undefined
+  /** Of a redriven letter: the number of the job that has failed, and whether that was added with `replace`. */
+  origin?: number | undefined
+  wasReplacement?: boolean | undefined
   /** The id of its schedule, if that skips overlapping occurrences. */
   schedule?: string | undefined
   /** See `JobHeader`. */
@@ -102,12 +105,13 @@ export type Lease = [
   isSuperseded?: boolean,
 ]
 
-/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last two. */
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last three. */
 export type TablePart = [
   rows: Uint8Array,
   tenants: [index: number, name: string][],
   durations?: Uint8Array | null,
   schedules?: [job: number, schedule: string][],
+  origins?: [job: number, origin: number][],
 ]
 
 /** Spreads consecutive numbers evenly. */
@@ -163,6 +167,8 @@ export class JobTable {
   readonly leases = new Map<number, Lease>()
   /** By job number: see `NewJob.schedule`. A done job has none, because no retry can make it unfinished. */
   readonly schedules = new Map<number, string>()
+  /** By job number: see `NewJob.origin`. */
+  readonly #origins = new Map<number, number>()
   size = 0
   /** No slot from here on has been used. */
   slotsEnd = 0
@@ -256,6 +262,15 @@ export class JobTable {
     return this.leases.get(this.double(slot, NUMBER))?.[6] === true
   }
 
+  /** Whether a redriven letter takes the job's id. A replaced job can have several letters, and the newest input must run last. */
+  yieldsToLetter(slot: number, { origin, wasReplacement }: NewJob): boolean {
+    const job = this.double(slot, NUMBER)
+    const hasFailed = this.stateOf(slot) === FAILED
+    if (origin === undefined || origin === job) return hasFailed
+    const own = this.#origins.get(job)
+    return hasFailed ? origin >= (own ?? job) : wasReplacement === true && own !== undefined && origin > own
+  }
+
   idHashOf(slot: number): IdHash {
     return [this.int(slot, ID_HASH), this.int(slot, ID_HASH + 1), this.int(slot, ID_HASH + 2)]
   }
@@ -292,9 +307,10 @@ export class JobTable {
   }
 
   /** The job's number must be free. Returns its slot. */
-  add({ number, idHash, tenant, priority, timestampMs, dueMs, bytes, schedule }: NewJob): number {
+  add({ number, idHash, tenant, priority, timestampMs, dueMs, bytes, schedule, origin }: NewJob): number {
     const slot = this.#takeSlot()
     if (schedule !== undefined) this.schedules.set(number, schedule)
+    if (origin !== undefined) this.#origins.set(number, origin)
     this.setDouble(slot, NUMBER, number)
     this.setDouble(slot, RECORD_AT, number)
     this.setDouble(slot, NOTE_AT, -1)
@@ -350,6 +366,7 @@ export class JobTable {
     assert(state !== FREE, 'a job is removed once')
     if (state === RUNNING) this.leases.delete(this.double(slot, NUMBER))
     if (this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
+    if (this.#origins.size > 0) this.#origins.delete(this.double(slot, NUMBER))
     this.setDurationMs(slot, undefined)
     const index = this.int(slot, TENANT)
     const tenant = this.#tenants.get(index)
@@ -370,6 +387,7 @@ export class JobTable {
     const rows = new Int32Array(Math.max(end - from, 0) * STORED_INTS)
     const tenants = new Map<number, string>()
     const schedules: [number, string][] = []
+    const origins: [number, number][] = []
     const durations = new Float32Array(from < this.#durations.length ? rows.length / STORED_INTS : 0)
     let length = 0
     for (let slot = from; slot < end; slot++) {
@@ -380,6 +398,8 @@ export class JobTable {
       if (slot < this.#durations.length) durations[length / STORED_INTS] = this.#durations[slot]
       const schedule = this.schedules.size === 0 ? undefined : this.schedules.get(this.double(slot, NUMBER))
       if (schedule !== undefined) schedules.push([this.double(slot, NUMBER), schedule])
+      const origin = this.#origins.size === 0 ? undefined : this.#origins.get(this.double(slot, NUMBER))
+      if (origin !== undefined) origins.push([this.double(slot, NUMBER), origin])
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
@@ -387,15 +407,17 @@ export class JobTable {
     }
     const part: TablePart = [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
     const hasDurations = durations.some((duration) => duration > 0)
-    if (hasDurations || schedules.length > 0)
+    if (hasDurations || schedules.length + origins.length > 0)
       part.push(hasDurations ? new Uint8Array(durations.buffer, 0, (4 * length) / STORED_INTS) : null, schedules)
+    if (origins.length > 0) part.push(origins)
     return part
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
-  load([bytes, tenants, durations, schedules = []]: TablePart): void {
+  load([bytes, tenants, durations, schedules = [], origins = []]: TablePart): void {
     const floats = durations && new DataView(durations.buffer, durations.byteOffset, durations.length)
     for (const [job, schedule] of schedules) this.schedules.set(job, schedule)
+    for (const [job, origin] of origins) this.#origins.set(job, origin)
     const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
     for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {

@@ -205,6 +205,21 @@ export function newJobOf(number: number, record: JobRecord, headers: Record<stri
   // A run that someone has asked for is never skipped.
   const name = overlap === undefined || isRedriven || MANUAL_HEADER in headers ? undefined : headers[JOB_HEADER]
   const [replaces, schedule] = [replace && !isRedriven, isScheduleId(name) ? name : undefined]
-  const idHash = hashOfId(id)
-  return { number, idHash, tenant, priority, timestampMs, dueMs: dueAt, bytes, isRedriven, replaces, schedule, failed }
+  const origin = isRedriven && typeof failed?.[0] === 'number' ? failed[0] : undefined
+  const [idHash, wasReplacement] = [hashOfId(id), replace && isRedriven]
+  return {
+    number,
+    idHash,
+    tenant,
+    priority,
+    timestampMs,
+    dueMs: dueAt,
+    bytes,
+    isRedriven,
+    replaces,
+    origin,
+    wasReplacement,
+    schedule,
+    failed,
+  }
 }

@@ -1,11 +1,10 @@
 import { inOrder } from '@walrus-log/core'
 import { readOnlyError } from '../../common/errors.js'
 import type { QueueRequest, SentStatus } from '../../common/queue.js'
-import { REDRIVEN_HEADER } from '../../read/batch.js'
 import { groupFailures } from './failed-jobs.js'
 import { JobLookup } from './job-lookup.js'
 import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
-import { headersOf, jobHeaderOf } from './queue-format.js'
+import { headersOf, newJobOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
 import { QueueReplay } from './queue-replay.js'
 import { checkQueueRequest } from './queue-requests.js'
@@ -86,11 +85,12 @@ export class QueueReader {
       if (job < head.seen && table.slotOf(job) >= 0 && table.stateOf(table.slotOf(job)) < DONE) occurring.add(schedule)
     const yields = async (known: number, slot: number): Promise<boolean> => {
       const hasFailed = table.stateOf(known) === FAILED
-      const [, timestampMs = 0, packed = null] = (await this.#lookup.recordsOf(table, [slot]))[0] ?? []
-      const headers = headersOf(packed)
+      const [record] = await this.#lookup.recordsOf(table, [slot])
+      if (record === null) return false
+      const job = newJobOf(table.double(slot, NUMBER), record, headersOf(record[2]))
       const expiryMs = table.double(known, TIME_MS) + (hasFailed ? keepFailedMs : keepMs)
-      if (table.stateOf(known) >= DONE && expiryMs <= Math.min(timestampMs, nowMs)) return true
-      return REDRIVEN_HEADER in headers ? hasFailed : jobHeaderOf(headers).replace === true
+      if (table.stateOf(known) >= DONE && expiryMs <= Math.min(job.timestampMs, nowMs)) return true
+      return job.isRedriven ? table.yieldsToLetter(known, job) : job.replaces === true
     }
     for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {
       const job = table.double(slot, NUMBER)

@@ -439,9 +439,11 @@ export class QueueService {
     if (request.op === 'get' || request.op === 'result')
       return (views) => views.job(table.slotOf(job), request.op === 'get')
     if (request.op === 'remove') {
+      // The job may have been replaced since it was named.
+      const earlier = state.findSuperseded(idHash)
+      if (earlier >= 0 && table.double(earlier, NUMBER) <= (request.job ?? -1)) this.#cancel(earlier, nowMs)
       if (job === request.job) {
         if (table.stateOf(slot) === RUNNING) this.#cancel(slot, nowMs)
-        else this.#cancel(state.findSuperseded(idHash), nowMs)
         state.retire(slot)
       }
       return () => (slot < 0 ? null : job)

@@ -224,10 +224,10 @@ export class QueueState {
   }
 
   /** Whether the job gives its id to the new one. The service may not have run when it was due to expire. */
-  #yields(slot: number, { replaces, isRedriven, timestampMs }: NewJob, nowMs: number): boolean {
+  #yields(slot: number, job: NewJob, nowMs: number): boolean {
     const state = this.table.stateOf(slot)
-    const isOver = state >= DONE && this.#expiryMs(slot) <= Math.min(timestampMs, nowMs)
-    return isOver || replaces === true || (isRedriven && state === FAILED)
+    const isOver = state >= DONE && this.#expiryMs(slot) <= Math.min(job.timestampMs, nowMs)
+    return isOver || job.replaces === true || (job.isRedriven && this.table.yieldsToLetter(slot, job))
   }
 
   /** Makes the delayed jobs ready that are due by then. That needs no entry, because a replay does the same. */

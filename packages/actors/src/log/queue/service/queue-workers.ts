@@ -67,6 +67,8 @@ interface Worker {
   /** The jobs that the log says it runs, with their progress. */
   jobs: Map<number, Uint8Array | null>
   parallel: number
+  /** Its last `parallel` above 0. A worker that closes, or waits for a suspect, asks for none. */
+  slots: number
   take: Take | undefined
   beat: Call<'beat'> | undefined
   /** Of its last take; -1 before its first at this service. */
@@ -135,6 +137,7 @@ export class QueueWorkers {
       pid: null,
       jobs: new Map(),
       parallel: 0,
+      slots: 0,
       take: undefined,
       beat: undefined,
       sequence: -1,
@@ -180,6 +183,7 @@ export class QueueWorkers {
     worker.take = { call, reply, granted: [], noticed: NO_JOBS, bytes, ticks: 0, takesSuspect, isOver: isSpent }
     worker.sequence = sequence
     worker.parallel = parallel
+    if (parallel > 0) worker.slots = parallel
     worker.knowsBlocks = knowsBlocks === true
     worker.hooks = call.request.hooks ?? 0
     if (worker.hooks !== 0) this.notices.want(worker.hooks)
@@ -254,7 +258,7 @@ export class QueueWorkers {
       if (isOwn && kind === 'release' && blame === 'crash') this.#end(worker, job, 'crash', nowMs)
       else if (isOwn && kind === 'release') this.#release(job, blame, nowMs)
       else state.end(slot, isOwn ? kind : 'release', nowMs, delayMs, note)
-      if (hooks) this.notices.onOutcome(job, id, sequence, hooks, nowMs)
+      if (hooks) this.notices.onOutcome(job, worker, sequence, hooks, nowMs)
     }
     if (!hooks) return null
     return outcomes
@@ -422,9 +426,11 @@ export class QueueWorkers {
     for (const worker of this.#workers.values()) hooks |= worker.hooks
     this.notices.advance(hooks, nowMs)
     if (hooks === 0 || !mayDeliver) return
-    for (const { id, take, hooks } of this.#workers.values())
-      if (take !== undefined && hooks !== 0)
-        take.noticed = this.notices.deliver(id, hooks, ANSWER_BYTES - take.bytes, nowMs)
+    for (const worker of this.#workers.values()) {
+      const { take } = worker
+      if (take !== undefined && worker.hooks !== 0)
+        take.noticed = this.notices.deliver(worker, worker.hooks, ANSWER_BYTES - take.bytes, nowMs)
+    }
   }
 
   /** Removes and returns the takes that have news. */
