@@ -1,14 +1,16 @@
 // Checks which of a queue's newer calls work beside 0.7.0, and that the others keep it out. See upgrade.test.ts for how that release is built.
 
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { OpenOptions, Walrus } from '@walrus-log/actors'
+import type { JobInfo, JobQueue, OpenOptions, QueueOptions, Walrus } from '@walrus-log/actors'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { openLog } from '../../../actors/test/log/fixture.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { memoryServer } from '../../../store/test/support/memory-server.js'
+import { numbers } from '../face/hosts.js'
 import { NodeProcesses } from '../nodes/node-processes.js'
 import { kill, openShared } from '../shared/sharers.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -150,4 +152,113 @@ describe.runIf(EARLIER !== undefined)('0.7.0', () => {
     await nodes.stop(2)
     await expect(nodes.start(2, EARLIER_NODE)).rejects.toThrow(/lacks \(revised-jobs\)/)
   })
+})
+
+/** A client of each build. `handOver` closes the one of this build, and makes 0.7.0 run the queues' services. */
+interface MixedDeploy {
+  present: Walrus
+  earlier: Walrus
+  handOver(): Promise<void>
+  /** Opens another client of this build. */
+  join(): Promise<Walrus>
+}
+
+/** In each, this build runs the services at first. */
+const DEPLOYS: Record<string, () => Promise<MixedDeploy>> = {
+  async 'a shared log'() {
+    const directory = temporaryDirectory()
+    const present = await openShared(directory)
+    const earlier = await (await earlierBuild()).Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+    onTestFinished(() => earlier.close())
+    async function handOver(): Promise<void> {
+      await present.close()
+      await earlier.topics()
+    }
+    return { present, earlier, handOver, join: () => openShared(directory) }
+  },
+  async 'a cluster'() {
+    const nodes = new NodeProcesses()
+    await nodes.start(1)
+    const [present, earlier] = [await connect(Cluster, nodes), await connect((await earlierBuild()).Cluster, nodes)]
+    async function handOver(): Promise<void> {
+      await present.close()
+      await nodes.kill(1)
+      await nodes.start(1, EARLIER_NODE)
+    }
+    return { present, earlier, handOver, join: () => connect(Cluster, nodes) }
+  },
+}
+
+const IDS = numbers(10, 30).map(String)
+const isFailing = (input: unknown): boolean => Number(input) % 2 === 1
+const OUTCOMES = IDS.map((id) => `${id} ${isFailing(id) ? 'Error: odd' : 'even'}`)
+const outcomeOf = ({ id, error, result }: JobInfo): string => `${id} ${error ?? result}`
+
+const addJobs = (queue: JobQueue) => queue.addAll(IDS.map((id) => ({ id, input: id, retryMs: [] })))
+
+const handlerNoting = (runs: unknown[]) => (input: unknown) => {
+  runs.push(input)
+  if (isFailing(input)) throw new Error('odd')
+  return 'even'
+}
+
+describe.runIf(EARLIER !== undefined).each(Object.keys(DEPLOYS))('hooks beside 0.7.0 in %s', (kind) => {
+  test('hear of the jobs that 0.7.0 has run, and under its service of their own', async () => {
+    const { present, earlier, handOver, join } = await DEPLOYS[kind]()
+    const heard: string[] = []
+    const hook = (job: JobInfo): void => void heard.push(outcomeOf(job))
+    const hooks = { onDone: hook, onFailed: hook }
+    const queue = await present.queue('jobs', { keepFailedMs: 0 })
+    // This job occupies the worker with the hooks, so that the other one runs the rest.
+    await queue.add('held', { id: 'held' })
+    const listener = queue.work((_input, { signal }) => once(signal, 'abort'), { parallel: 1, ...hooks })
+    await expect.poll(() => queue.get('held')).toMatchObject({ state: 'running' })
+    const runs: unknown[] = []
+    const worker = (await earlier.queue('jobs')).work(handlerNoting(runs))
+    await addJobs(queue)
+    await expect.poll(() => heard.toSorted()).toEqual(OUTCOMES)
+    await Promise.all([worker.close(), queue.cancel('held')])
+    await listener.close()
+    expect([heard.splice(0).sort(), runs.splice(0).sort()]).toEqual([OUTCOMES, IDS])
+
+    await handOver()
+    const later = await join()
+    const other = await later.queue('other', { keepFailedMs: 0 })
+    const own = other.work(handlerNoting(runs), hooks)
+    await addJobs(await earlier.queue('other'))
+    await expect.poll(() => heard.length).toBe(IDS.length)
+    await own.close()
+    expect([heard.sort(), runs.sort()]).toEqual([OUTCOMES, IDS])
+    await Promise.all([later.close(), earlier.close()])
+  })
+
+  test.each<[string, QueueOptions]>([
+    ['have expired', { keepMs: 0, keepFailedMs: 0 }],
+    ['exceed keepMax', { keepMax: 0 }],
+    ['were cleared', {}],
+  ])(
+    '0.7.0 takes over while they are pending for jobs that %s, and runs each new job with such an id once',
+    async (_, options) => {
+      const { present, earlier, handOver } = await DEPLOYS[kind]()
+      const queue = await present.queue('jobs', options)
+      const runs: unknown[] = []
+      let calls = 0
+      const hang = () => new Promise<void>(() => void calls++)
+      const worker = queue.work(handlerNoting(runs), { onDone: hang, onFailed: hang })
+      await addJobs(queue)
+      await expect.poll(() => calls).toBe(IDS.length)
+      await worker.close()
+      for (const state of ['done', 'failed'] as const) await queue.clear(state)
+      expect(runs.splice(0).sort()).toEqual(IDS)
+      expect(await addJobs(queue)).toEqual(IDS.map((id) => ({ id, isNew: true })))
+
+      await handOver()
+      const continued = await earlier.queue('jobs')
+      expect(await continued.counts()).toMatchObject({ waiting: IDS.length, running: 0, done: 0, failed: 0 })
+      continued.work(handlerNoting(runs))
+      await expect.poll(() => continued.counts()).toMatchObject({ waiting: 0, running: 0 })
+      expect(runs.sort()).toEqual(IDS)
+      await earlier.close()
+    },
+  )
 })
