@@ -188,6 +188,8 @@ export class RevisionStory {
         assert(text.startsWith(`${textOf(record![3])} `), `the notice of job ${job} has another job's outcome`)
         this.#callHook(worker, text, [job, timeMs]).catch(this.#fail)
       }
+      // Meanwhile, jobs expire before their notices can be delivered.
+      if (this.#random() < 0.1) await this.#world.clock.sleep(1000 * this.#random())
     }
   }
 
