@@ -103,6 +103,20 @@ test('a worker gets no more calls of its hook at once than its parallel allows, 
   expect(rounds).toEqual([200, 200, 100])
 })
 
+test('notices leave the end of the reserve for clearing, which gives them up if they do not fit', async () => {
+  const [world, hooks, count] = [new Script(), ON_FAILED, 4000]
+  await world.take({ worker: 2, parallel: 0, hooks })
+  await world.finish(jobsOf(count), 'failed', ERROR)
+  world.roomBytes = 50_000
+  expect((await world.clock.run(world.poll({ worker: 3, hooks })))!.notices).toBeUndefined()
+  const end = world.log.end()
+  expect(await world.ask({ op: 'clear', state: 'failed', before: end })).toBe(count)
+  const { bytes, entry } = world.log.entries.find(({ offset, entry }) => offset >= end && entry!.rows.length > 0)!
+  expect([bytes.length < world.roomBytes, entry!.jobs < count / 10]).toEqual([true, true])
+  expect(world.warnings).toContainEqual(expect.stringContaining('has given up calling onFailed'))
+  expect((await world.clock.run(world.poll({ worker: 3, hooks })))!.notices).not.toHaveLength(0)
+})
+
 test('retryAll finds the jobs that have failed while the index is full', async () => {
   const world = new Script({ jobsMax: 3 })
   world.add(...jobsOf(5))

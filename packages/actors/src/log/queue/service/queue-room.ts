@@ -5,6 +5,8 @@ import type { JobTable } from './job-table.js'
 const ENTRY_BYTES_MIN = 16 * 1024
 /** What an entry takes to remove a job. */
 const REMOVAL_BYTES = 6
+/** What it takes to hide a job instead. */
+const HIDING_BYTES = 32
 /** Enough for the removals of one turn. */
 const TURN_REMOVALS_BYTES = 256 * 1024
 /** Enough to remove the jobs of a few segments, whose trim then makes room for more. */
@@ -43,6 +45,11 @@ export class QueueRoom {
   /** A started job needs room for its outcome too. */
   get allowsStarts(): boolean {
     return this.spareBytes > ENTRY_BYTES_MIN
+  }
+
+  /** How many jobs a turn may hide. Even the smallest entry has room for some. */
+  get hidesMax(): number {
+    return (ENTRY_BYTES_MIN / 2 + Math.max(this.spareBytes, 0)) / HIDING_BYTES
   }
 
   /** Returns a promise if the turn must wait for the reserve to be refilled. Call `update` afterwards. */

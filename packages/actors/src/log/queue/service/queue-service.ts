@@ -200,7 +200,8 @@ export class QueueService {
     }
     if (store.cleaner.isDue) await store.cleaner.clean()
     if (this.#mayGrant) workers.grant(nowMs)
-    workers.deliverNotices(this.#isGranting && !room.isExhausted, nowMs)
+    // A delivery takes room like a start, but frees a hidden job.
+    workers.deliverNotices(this.#isGranting && (room.allowsStarts || (state.hasHidden && !room.isExhausted)), nowMs)
     const takes = workers.takeAnswered()
     const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
     const offered = takes.find(this.#isOffered)

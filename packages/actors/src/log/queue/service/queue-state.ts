@@ -92,6 +92,8 @@ export class QueueState {
   startedMs: number
   /** A lower limit than `keepBytesMax` for done jobs, while the disk is full. */
   doneBytesMax = NEVER
+  /** How many more jobs this turn may hide, while the disk is full. The others lose their notices. */
+  hidesLeft = NEVER
   /** The size of the jobs in each finished state. */
   readonly finishedBytes = [0, 0, 0, 0, 0, 0]
   /** The hooks for which finished jobs get a notice. */
@@ -369,6 +371,10 @@ export class QueueState {
     const [state, notice] = [table.stateOf(slot), table.noticeOf(slot)]
     this.#exit(slot, false)
     if (notice === 0 || (this.hooks & hookOf(state)) === 0) return this.#drop(slot)
+    if (this.hidesLeft-- <= 0) {
+      this.hasDroppedNotice ||= state === FAILED
+      return this.#drop(slot)
+    }
     table.setState(slot, state, notice | HIDDEN, table.double(slot, TIME_MS))
     this.#enter(slot, false)
     this.store(slot)
@@ -420,6 +426,10 @@ export class QueueState {
         this.hasDroppedNotice ||= state === FAILED && (this.hooks & ON_FAILED) !== 0
         this.remove(this.#hidden[state].jobs.first)
       }
+  }
+
+  get hasHidden(): boolean {
+    return this.#hidden[DONE].count + this.#hidden[FAILED].count > 0
   }
 
   #hasSurplusHidden(state: number): boolean {

@@ -199,6 +199,7 @@ export class QueueStore {
   updateRoom(): void {
     const { room, state } = this
     room.update(state.table)
+    state.hidesLeft = room.hidesMax
     if (!room.isShort) {
       state.doneBytesMax = Number.POSITIVE_INFINITY
       this.cleaner.onRoom()
