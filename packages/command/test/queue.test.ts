@@ -124,7 +124,9 @@ test('it groups failed jobs, lists them in short lines and pages, and retries th
   const second = await run(`queue jobs mails failed --tenant acme --limit 4 ${/--after \d+/.exec(first.stderr)}`)
   expect((first.stdout + second.stdout).match(/(?<=^mail-)\d+/gm)).toEqual(['10', '8', '6', '4', '2', '0'])
   expect(second.stderr).toBe('')
-  expect(await text('queue get mails mail-0')).toMatch(/^id .*\nstate .*\nerror .*\nattempts +1\nduration +\d+ m?s\n/)
+  expect(await text('queue get mails mail-0')).toMatch(
+    /^id .*\nstate .*\nerror .*\nattempts +1\nduration +[\d.]+ m?s\n/,
+  )
   expect(await text('queue describe mails')).toContain('keepFailedMax 200000')
 
   for (const choice of [

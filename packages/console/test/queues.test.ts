@@ -295,7 +295,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(groups, /60 jobs.*server is down.*\s30\s.*no mailbox.*\s20\s.*bad <b>template<\/b> \$\(x\)\\u001b/s)
     await shows(page, /Done jobs.*at most 100,000.*Failed jobs.*at most 200,000/s)
     await follow('Next')
-    await shows(list, /Input and error\s+(Actions\s+)?mail-34\s.*Page 2/s)
+    await shows(list, /Error and input\s+(Actions\s+)?mail-34\s.*Page 2/s)
     await follow('Next')
     await shows(list, /mail-0\s.*Page 3\s+First\s+Previous$/s)
     await follow('Previous')

@@ -3,7 +3,7 @@
 import type { ShownJob } from '@walrus-log/console'
 import type { QueueDescription, QueueFailures } from '@walrus-log/console/internal/operations/queues.js'
 import { type Place, withPlace } from '../options/hints.js'
-import { count, counted, timeLeft } from '../output/numbers.js'
+import { count, counted, seconds, timeLeft } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -40,7 +40,8 @@ export function queuesLines(queues: readonly QueueDescription[], stdout: Output)
   ]
 }
 
-const durationText = (ms: number): string => (ms < 1000 ? `${Math.round(ms)} ms` : timeLeft(ms / 1000))
+const durationText = (ms: number): string =>
+  ms < 1000 ? `${Math.round(ms)} ms` : ms < 100_000 ? seconds(ms / 1000) : timeLeft(ms / 1000)
 
 function overlongLines({ queue, oldestRunning: oldest, usualSeconds }: QueueDescription): string[] {
   if (!oldest?.isOverlong) return []

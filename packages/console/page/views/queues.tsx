@@ -211,7 +211,7 @@ function Jobs(listing: Listing): JSX.Element {
               ...(hasTenants ? ['Tenant'] : []),
               STATES[state][1],
               '#Attempts',
-              state === 'failed' ? '*Input and error' : '*Input',
+              state === 'failed' ? '*Error and input' : '*Input',
               '',
             ]}
             empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}is ${state}.`}
@@ -244,13 +244,13 @@ function Jobs(listing: Listing): JSX.Element {
 
 export const JobPreview = ({ job: { input, error, progress, isDamaged } }: { job: ShownJob }): JSX.Element => (
   <>
-    <Preview shown={input} absent={isDamaged ? 'damaged' : 'no input'} />
-    {progress && <Preview shown={progress} />}
     {error !== undefined && (
-      <span class="error">
+      <span class="error brief">
         <Text text={error} />
       </span>
     )}
+    <Preview shown={input} absent={isDamaged ? 'damaged' : 'no input'} />
+    {progress && <Preview shown={progress} />}
   </>
 )
 
