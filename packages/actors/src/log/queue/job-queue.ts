@@ -58,6 +58,7 @@ import {
   type QueueOptions,
   type ReplaceOptions,
   type RetryAllOptions,
+  refuseJobOptions,
   type WorkOptions,
 } from './queue-options.js'
 import { QueueWorker } from './queue-worker.js'
@@ -204,6 +205,8 @@ export class JobQueue<In = unknown, Out = unknown> {
   async #addRecurring(input: In, options: AddOptions): Promise<AddedJob> {
     const { id, cron, everyMs, timeZone, at, afterMs, signal } = options
     if (id === undefined) throw invalidOption('id', 'a string, because the job recurs', id)
+    if (options.replace === false)
+      throw invalidOption('replace', 'omitted, because a schedule is always replaced', false)
     if (options.overlap === 'skip') {
       this.#service.client.requireWritable('adding jobs')
       await unlessAborted(signal, this.#service.useRevisions())
@@ -214,8 +217,8 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 
   /**
-   * Adds a job if the transaction commits, and returns its id. If that id is taken, the transaction commits without the job. Throws like
-   * `transaction.append`.
+   * Adds a job if the transaction commits, and returns its id. If that id is taken, the transaction commits without the job, because it cannot
+   * replace one. Throws like `transaction.append`.
    *
    * @example
    * ```js
@@ -258,6 +261,7 @@ export class JobQueue<In = unknown, Out = unknown> {
     options?: CallOptions,
   ): Promise<AddedJob[]> {
     if (!Array.isArray(jobs)) throw invalidOption('jobs', 'an array such as [{ input }]', jobs)
+    refuseJobOptions(options, 'each job of addAll has its own options')
     this.#service.client.requireWritable('adding jobs')
     const signal = signalOf(options)
     const checked = Array.from(jobs, checkListedJob)
@@ -311,7 +315,8 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /**
    * Removes a job in any state, and frees its id. Resolves to false if no job with this id is kept, which after a failover may be this call's own
-   * doing. A running job is cancelled, and a new job with its id starts only after that handler has ended.
+   * doing. A running job is cancelled, and a new job with its id starts only after that handler has ended. To end a recurring job, use
+   * `removeSchedule`.
    */
   async remove(id: string, options?: CallOptions): Promise<boolean> {
     checkId(id)
@@ -394,6 +399,7 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /** Counts the jobs in each state, including all that were added before the call. */
   async counts(options?: CallOptions): Promise<JobCounts> {
+    refuseJobOptions(options, 'counts covers the whole queue')
     const sent = await this.#ask({ op: 'counts' }, options)
     const [waiting, delayed, running, done, failed, cancelled] = sent.counts
     this.#service.noteCounts(sent)
@@ -496,6 +502,7 @@ export class JobQueue<In = unknown, Out = unknown> {
   /** Removes the jobs in one state that were added before the call, and frees their ids. Resolves to their number. */
   async clear(state: Exclude<JobState, 'running'>, options?: CallOptions): Promise<number> {
     checkState(state, CLEARABLE)
+    refuseJobOptions(options, 'clear removes all jobs of a state; for some of them, use jobs and remove')
     const { seen: before } = await this.#change({ op: 'counts' }, options)
     return this.#clearAll({ op: 'clear', state, before }, options)
   }
@@ -532,6 +539,7 @@ export class JobQueue<In = unknown, Out = unknown> {
 
   /** Starts no further job in any worker until `resume`, even after a restart. Running jobs continue, and jobs can be added. */
   async pause(options?: CallOptions): Promise<void> {
+    refuseJobOptions(options, 'pause stops the whole queue')
     await this.#change({ op: 'configure', settings: { isPaused: true } }, options)
   }
 

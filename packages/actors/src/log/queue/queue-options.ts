@@ -7,7 +7,7 @@ import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../common/schedule.js'
 import { checkEach, type RetryPause } from '../groups/each/each-options.js'
 import { DELAY_MS_MAX, ERROR_TEXT_MAX, isDelay, SETTING_RULES } from './service/queue-requests.js'
 
-/** Options of `walrus.queue`. They are stored and hold for all workers. An omitted one keeps its value, and `Infinity` removes a limit. */
+/** Options of `walrus.queue`. They are stored and hold for all workers. An omitted one keeps its value, and `Infinity` removes a limit, except `keepMax` and `keepFailedMax`. */
 export type QueueOptions = CallOptions & {
   /** The codec of inputs and results. It cannot be changed. Default: `'json'`. */
   codec?: Codec | undefined
@@ -107,7 +107,7 @@ export interface JobSchedule<In = unknown> {
 export interface AddedJob {
   /** The job's id. */
   id: string
-  /** False if the id was taken, so that nothing was added; a job that replaces another is new. Undefined if that could not be learned, as in an outage right after the append. */
+  /** False if the id was taken, so that nothing was added; a job that replaces another is new, but a schedule that does is not. Undefined if that could not be learned, as in an outage right after the append. */
   isNew: boolean | undefined
 }
 
@@ -347,6 +347,18 @@ export const checkRetryAllOptions = (options: RetryAllOptions): RetryAllOptions 
   checkOptions(retryAllOptions(), options)
 export const checkListOptions = (options: ListJobsOptions): z.Filled<typeof listOptions> =>
   checkOptions(listOptions(), options)
+
+const JOB_OPTIONS = ['tenant', 'error', 'id', 'priority', 'at', 'afterMs', 'retryMs', 'replace']
+
+/** A call that takes only a `signal` ignores other options. But one that is meant to narrow it, such as a tenant, must not be ignored. */
+export function refuseJobOptions(options: unknown, advice: string): void {
+  if (options == null) return
+  if (typeof options !== 'object') throw invalidOption('options', 'an object such as { signal }', options)
+  for (const name of JOB_OPTIONS) {
+    const given = (options as Record<string, unknown>)[name]
+    if (given !== undefined) throw invalidOption(name, `omitted, because ${advice}`, given)
+  }
+}
 
 export function checkState(state: JobState, allowed = JOB_STATES): void {
   if (!allowed.includes(state)) throw invalidOption('state', `one of '${allowed.join("', '")}'`, state)
