@@ -183,7 +183,6 @@ export type {
   ListJobsOptions,
   QueueOptions,
   ReplaceOptions,
-  RetryAllOptions,
   WorkOptions,
 } from './log/queue/queue-options.js'
 export type { QueueWorker } from './log/queue/queue-worker.js'

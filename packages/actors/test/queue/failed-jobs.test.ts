@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JobInfo, NonRetryableError, withTestKit } from '#actors/index.js'
 import { ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
-import { groupOf } from '#actors/log/queue/service/failed-jobs.js'
+import { groupOf } from '#actors/log/queue/service/error-groups.js'
 import { CONFIRM_MS, DELIVERIES_MAX, HOOK_GRACE_MS } from '#actors/log/queue/service/job-notices.js'
 import { expectRefusal, openInlineLog, openLog, temporaryDirectory, untilPasses } from '../log/fixture.js'
 import { grantsOf, never, ServiceWorld } from './service-world.js'
@@ -96,6 +96,9 @@ test.each([
   ['Error: connect ECONNREFUSED 10.0.0.7:25 [code ECONNREFUSED]', 'Error: connect ECONNREFUSED … [code ECONNREFUSED]'],
   ['Error: no such address "ann@example.com" (user=u17)', 'Error: no such address "…" (user=…)'],
   ['Error: HTTP 503 after 1200 ms\nsecond line', 'Error: HTTP 503 after … ms'],
+  ['Error: the mail server answered 503.', 'Error: the mail server answered 503.'],
+  ['Error: 550 5.1.1 <ann@example.com>: no such address', 'Error: 550 … no such address'],
+  ['Error: no user 503', 'Error: no user …'],
   ['Error: status 4041, id 0b9e-77aa', 'Error: status …, id …'],
 ])('errors are grouped without their particulars: %s', (error, group) => expect(groupOf(error)).toBe(group))
 

@@ -168,6 +168,7 @@ describe.each<[string, Play<Stage>]>([
     await until(async () => (await queue.counts()).failed === 5)
     await worker.close()
     expect(idsOf(await queue.list('failed', { tenant: 't2' }))).toEqual(['j8', 'j2'])
+    expect(idsOf(await queue.list('failed', { error: 'no 4', limit: 1 }))).toEqual(['j4'])
     await queue.addAll(range(3).map((input) => ({ id: `w${input}`, input })))
     for await (const { id } of queue.jobs('waiting')) yielded.push((await queue.add(0, { id, replace: true })).id)
     expect(yielded.slice(9)).toEqual(['w0', 'w1', 'w2'])

@@ -45,7 +45,6 @@ import {
   checkListedJob,
   checkListOptions,
   checkQueueOptions,
-  checkRetryAllOptions,
   checkState,
   checkWork,
   type JobCounts,
@@ -57,11 +56,11 @@ import {
   type ListJobsOptions,
   type QueueOptions,
   type ReplaceOptions,
-  type RetryAllOptions,
   refuseJobOptions,
   type WorkOptions,
 } from './queue-options.js'
 import { QueueWorker } from './queue-worker.js'
+import { isSelected } from './service/error-groups.js'
 import { jobHeaderOf, headersOf as storedHeadersOf } from './service/queue-format.js'
 import { ID_LENGTH_MAX } from './service/queue-requests.js'
 
@@ -335,8 +334,8 @@ export class JobQueue<In = unknown, Out = unknown> {
   }
 
   /** Gives the jobs that have failed before the call all their attempts again, the oldest first. Resolves to their number. */
-  async retryAll(options: RetryAllOptions = {}): Promise<number> {
-    const { signal, ...filter } = checkRetryAllOptions(options)
+  async retryAll(options: JobsOptions = {}): Promise<number> {
+    const { signal, ...filter } = checkJobsOptions(options)
     const { seen, nowMs = Date.now() } = await this.#change({ op: 'status' }, { signal })
     return this.retryCounted(filter, seen, nowMs, { signal })
   }
@@ -371,7 +370,7 @@ export class JobQueue<In = unknown, Out = unknown> {
    * @internal
    */
   async failures(
-    options: JobsOptions = {},
+    options: Omit<JobsOptions, 'error'> = {},
   ): Promise<{ groups: FailureGroup[]; others: number; seen: number; nowMs: number }> {
     const { tenant, signal } = checkJobsOptions(options)
     const { seen, nowMs = Date.now() } = await this.#ask({ op: 'status' }, { signal })
@@ -422,14 +421,10 @@ export class JobQueue<In = unknown, Out = unknown> {
    */
   async *jobs(state: JobState, options: JobsOptions = {}): AsyncGenerator<JobInfo<In, Out>, void, undefined> {
     checkState(state)
-    const { tenant, signal } = checkJobsOptions(options)
+    const { signal, ...filter } = checkJobsOptions(options)
     const { seen } = await this.#ask({ op: 'counts' }, { signal })
-    const isFalling = state === 'done' || state === 'failed' || state === 'cancelled'
-    for await (const page of this.pages(state, Number.POSITIVE_INFINITY, {
-      tenant,
-      signal,
-      after: isFalling ? seen : null,
-    }))
+    const after = state === 'done' || state === 'failed' || state === 'cancelled' ? seen : null
+    for await (const page of this.pages(state, Number.POSITIVE_INFINITY, { ...filter, signal, after }))
       for (const sent of page) {
         if (sent.job >= seen) return
         signal?.throwIfAborted()
@@ -445,14 +440,20 @@ export class JobQueue<In = unknown, Out = unknown> {
   async *pages(
     state: ListedState,
     limit: number,
-    { tenant, signal, after = null }: JobsOptions & { after?: number | null | undefined } = {},
+    {
+      tenant,
+      signal,
+      after = null,
+      ...filter
+    }: CallOptions & FailureFilter & { after?: number | null | undefined } = {},
   ): AsyncGenerator<SentJob[], void, undefined> {
-    const isWanted = ({ record }: SentJob): boolean =>
-      tenant === undefined || jobHeaderOf(storedHeadersOf(record?.[2] ?? null)).tenant === tenant
+    const isWanted = ({ record, note }: SentJob): boolean =>
+      isSelected(note, filter) &&
+      (tenant === undefined || jobHeaderOf(storedHeadersOf(record?.[2] ?? null)).tenant === tenant)
     for (let left = limit, pageJobs = Math.min(left, PAGE_JOBS); left > 0; ) {
       const sent: SentJob[] = await this.#ask({ op: 'list', state, limit: pageJobs, after, tenant }, { signal })
       if (sent.length === 0) return
-      // A service of 0.7.0 sends the jobs of all tenants.
+      // The service selects only by tenant, and that of 0.7.0 not at all.
       const wanted = sent.filter(isWanted)
       if (wanted.length > 0) yield wanted.slice(0, left)
       left -= wanted.length

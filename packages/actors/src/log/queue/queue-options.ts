@@ -207,14 +207,10 @@ export interface JobCounts {
   isPaused: boolean
 }
 
-/** Options of `queue.jobs`. */
+/** Options of `queue.jobs` and `queue.retryAll`. */
 export type JobsOptions = CallOptions & {
   /** Only the jobs of this tenant. Default: all. */
   tenant?: string | undefined
-}
-
-/** Options of `queue.retryAll`. */
-export type RetryAllOptions = JobsOptions & {
   /** Only the jobs whose `error` contains this text. Case matters. Default: all. */
   error?: string | undefined
 }
@@ -312,23 +308,20 @@ const workOptions = z.later(() =>
   }),
 )
 
-const jobsFields = () => ({ tenant: name(), signal: z.optional(abortSignal()) })
+const jobsFields = () => ({
+  tenant: name(),
+  error: z.optional(
+    z.known<string>(
+      (text) => typeof text === 'string' && text.length > 0 && text.length <= ERROR_TEXT_MAX && text.isWellFormed(),
+      `a string of 1 to ${ERROR_TEXT_MAX} characters`,
+    ),
+  ),
+  signal: z.optional(abortSignal()),
+})
 const jobsOptions = z.later(() => z.optionsOf<JobsOptions>()(jobsFields()))
 
 const listOptions = z.later(() =>
   z.optionsOf<ListJobsOptions>()({ ...jobsFields(), limit: z._default(z.whole(1, REQUEST_JOBS_MAX), 100) }),
-)
-
-const retryAllOptions = z.later(() =>
-  z.optionsOf<RetryAllOptions>()({
-    ...jobsFields(),
-    error: z.optional(
-      z.known<string>(
-        (text) => typeof text === 'string' && text.length > 0 && text.length <= ERROR_TEXT_MAX && text.isWellFormed(),
-        `a string of 1 to ${ERROR_TEXT_MAX} characters`,
-      ),
-    ),
-  }),
 )
 
 function consistent<Options extends JobOptions & ReplaceOptions>(options: Options): Options {
@@ -343,8 +336,6 @@ export const checkAddOptions = (options: AddOptions): AddOptions => consistent(c
 export const checkJobOptions = (options: JobOptions): JobOptions => consistent(checkOptions(jobOptions(), options))
 export const checkListedJob = (job: unknown): ListedJob => consistent(checkOptions(listedJob(), job))
 export const checkJobsOptions = (options: JobsOptions): JobsOptions => checkOptions(jobsOptions(), options)
-export const checkRetryAllOptions = (options: RetryAllOptions): RetryAllOptions =>
-  checkOptions(retryAllOptions(), options)
 export const checkListOptions = (options: ListJobsOptions): z.Filled<typeof listOptions> =>
   checkOptions(listOptions(), options)
 

@@ -1,21 +1,11 @@
 // Groups and retries failed jobs, a page at a time, so that neither stalls the queue.
 
-import type { FailureGroup, JobNote, QueueAnswer, QueueOperation } from '../../common/queue.js'
+import type { FailureGroup, QueueAnswer, QueueOperation } from '../../common/queue.js'
+import { errorOf, groupOf, isSelected } from './error-groups.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
 import type { QueueStore } from './queue-store.js'
 import { pageOf } from './queue-views.js'
-
-const GROUP_LENGTH_MAX = 200
-/** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
-const PARTICULAR = /(?<![^\s"'(=])(?<!\b(?:HTTP|status|code):? (?=\d{3}\b))[^\s"'()=]*[\d@][^\s"'(),;]*/gi
-const DAMAGED = 'the error is damaged'
-
-const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[0] : DAMAGED)
-
-/** What errors of the same kind have in common. */
-export const groupOf = (error: string): string =>
-  error.slice(0, GROUP_LENGTH_MAX).split('\n', 1)[0].replace(PARTICULAR, '…').toWellFormed()
 
 function failedPage(table: JobTable, { limit, after, tenant }: Omit<QueueOperation<'failures'>, 'op'>): number[] {
   return pageOf(table, { state: 'failed', limit, after, tenant }, 1, (slot) => table.int(slot, NOTE_BYTES))
@@ -64,10 +54,8 @@ export async function retryFailures(
   const page = failedPage(table, request)
   let slots = page.filter(hadFailed)
   if (error != null || group != null) {
-    const errors = (await lookup.notesOf(table, slots)).map(errorOf)
-    slots = slots.filter(
-      (_, at) => errors[at].includes(error ?? '') && (group == null || groupOf(errors[at]) === group),
-    )
+    const notes = await lookup.notesOf(table, slots)
+    slots = slots.filter((_, at) => isSelected(notes[at], request))
   }
   for (const slot of slots) state.retry(slot, nowMs)
   return { count: slots.length, after: endOf(table, page) }

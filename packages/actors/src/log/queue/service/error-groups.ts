@@ -1,0 +1,27 @@
+// Which errors of jobs are alike, and which a filter selects. Pure.
+
+import type { FailureFilter, JobNote } from '../../common/queue.js'
+
+const GROUP_LENGTH_MAX = 200
+/** Precedes a status of HTTP or SMTP. */
+const STATUS =
+  /(?:^\w*Error|\b(?:HTTP|SMTP|status|code|answered|replied|responded|returned|with)):? (?=[45]\d\d(?![\w@-]|\.\d))/
+/** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
+const PARTICULAR = new RegExp(`(?<![^\\s"'(=])(?<!${STATUS.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`, 'gi')
+
+export const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[0] : 'the error is damaged')
+
+/** What errors of the same kind have in common. */
+export function groupOf(error: string): string {
+  const [line] = error.slice(0, GROUP_LENGTH_MAX).split('\n', 1)
+  return line
+    .replace(PARTICULAR, '…')
+    .replace(/…(?: …)+/g, '…')
+    .toWellFormed()
+}
+
+/** Ignores the filter's tenant. */
+export function isSelected(note: JobNote, { error, group }: FailureFilter): boolean {
+  if (error != null && !(Array.isArray(note) && note[0].includes(error))) return false
+  return group == null || groupOf(errorOf(note)) === group
+}
