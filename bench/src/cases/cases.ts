@@ -20,6 +20,7 @@ import { nodeThreads } from './node-threads.js'
 import { open } from './open.js'
 import { queueAlone, queueShared } from './queue.js'
 import { queueBacklog } from './queue-backlog.js'
+import { queueFailures } from './queue-failures.js'
 import { randomRead } from './random-read.js'
 import { read } from './read.js'
 import { scan } from './scan.js'
@@ -65,6 +66,7 @@ export const CASES: readonly Case[] = [
   queueShared,
   queueAlone,
   queueBacklog,
+  queueFailures,
   cluster,
   topicAppendCluster,
   waitingCluster,
