@@ -141,6 +141,9 @@ test('it groups failed jobs, lists them in short lines and pages, and retries th
   for (const choice of ['--group typo', '--error typo', '--tenant typo'])
     expect(await run(`queue retry mails ${choice}`)).toMatchObject({ code: 1, stdout: '' })
   const [{ key }] = (await json('queue failures mails')).groups
+  expect((await json(`queue jobs mails failed --group ${key} --tenant acme`)).jobs).toHaveLength(4)
+  expect((await json('queue jobs mails failed --error mailbox')).jobs).toHaveLength(4)
+  expect(await run('queue jobs mails failed --group typo')).toMatchObject({ code: 1, stdout: '' })
   expect(await text(`queue retry mails --group ${key} --tenant acme`)).toBe(
     'Retried 4 failed jobs of tenant acme in mails\n',
   )

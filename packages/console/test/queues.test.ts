@@ -31,6 +31,27 @@ function changeStatus(queue: object, change: (status: { nowMs: number }) => obje
   onTestFinished(() => spy.mockRestore())
 }
 
+test('the overview counts a queue as checked only once it has answered', async () => {
+  const { walrus } = await openLog()
+  const queue = await walrus.queue('reports')
+  let answer = (): void => {}
+  const answering = new Promise<void>((resolve) => {
+    answer = resolve
+  })
+  const prototype = Object.getPrototypeOf(queue)
+  const { status } = prototype
+  const spy = vi.spyOn(prototype, 'status').mockImplementation(function (this: object) {
+    return answering.then(() => status.call(this))
+  })
+  onTestFinished(() => spy.mockRestore())
+  const { run } = await openConsole(walrus)
+  await run('overview')
+  await expect.poll(() => spy.mock.calls.length).toBeGreaterThan(0)
+  expect((await run('overview')).covered).toBe(0)
+  answer()
+  await expect.poll(async () => (await run('overview')).covered).toBe(1)
+})
+
 test('a queue is described with its counts, limits, workers and oldest running job', async () => {
   const { walrus } = await openLog()
   await startQueue(walrus)

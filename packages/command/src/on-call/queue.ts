@@ -80,9 +80,11 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   })
   const listed = [QUEUE, new Argument('<state>').choices(STATES)]
   add('jobs', "list a queue's jobs in one state", listed, async (options, queue, state) => {
-    const { limit, tenant, after, full, json } = options
+    const { limit, tenant, error, group, after, full, json } = options
+    const pattern = group === undefined ? undefined : (await groupNamed(queue, options, opening))?.pattern
+    if (group !== undefined && pattern === undefined) return failed({ queue, group }, noMatch(queue, options))
     const lengthMax = full || json ? UNLIMITED_LENGTH : undefined
-    const input = { queue, state, limit, tenant, after, lengthMax } as InputOf<'jobPage'>
+    const input = { queue, state, limit, tenant, error, pattern, after, lengthMax } as InputOf<'jobPage'>
     const { count: all, jobs, next } = await perform('jobPage', input, options, opening)
     const listed = all === undefined ? `${state[0].toUpperCase()}${state.slice(1)} jobs` : counted(all, `${state} job`)
     const more = `Only ${count(jobs.length)} are shown; raise --limit, or get the next page with --after ${next}`
@@ -93,6 +95,8 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
     }
   })
     .option('--tenant <name>', 'only those of this tenant')
+    .addOption(groupOption())
+    .option('--error <text>', 'only those whose error contains this', parseSearched)
     .option('--limit <number>', 'show at most this many', countFrom(0, 10_000), 100)
     .option('--after <number>', 'continue a list where it has ended', parseCount)
     .option('--full', 'show whole errors and inputs, instead of one short line for each job')
@@ -147,10 +151,12 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
     },
   )
     .addOption(new Option('--all', 'all failed jobs').conflicts(['group', 'error']))
-    .addOption(
-      new Option('--group <group>', "those in this group, as the subcommand 'failures' names it").conflicts('error'),
+    .addOption(groupOption())
+    .option(
+      '--error <text>',
+      "only those whose error contains this; the subcommand 'jobs' previews them",
+      parseSearched,
     )
-    .option('--error <text>', 'those whose error contains this', parseSearched)
     .option('--tenant <name>', 'only those of this tenant')
   add(
     'remove',
@@ -193,19 +199,35 @@ async function retryMany(queue: string, options: Options, opening: OpenLogOption
   let retried = 0
   if (group === undefined) ({ retried } = await perform('retryAllJobs', { queue, error, tenant }, options, opening))
   else {
-    const { groups, end, countedAt } = await perform('failures', { queue, tenant }, options, opening)
-    const pattern = groups.find(({ key }) => key === group)?.pattern
-    if (pattern !== undefined)
-      ({ retried } = await perform('retryJobs', { queue, pattern, tenant, end, countedAt }, options, opening))
+    const named = await groupNamed(queue, options, opening)
+    if (named !== undefined) ({ retried } = await perform('retryJobs', { queue, tenant, ...named }, options, opening))
   }
   const json = { queue, tenant, group, error, retried }
-  if (retried === 0 && !options.all) return failed(json, `no failed job${ofTenant(options)} in ${queue} matches`)
+  if (retried === 0 && !options.all) return failed(json, noMatch(queue, options))
   return { json, lines: [`Retried ${counted(retried, 'failed job')}${ofTenant(options)} in ${queue}`] }
 }
 
+const groupOption = (): Option =>
+  new Option('--group <group>', "only those in this group, as the subcommand 'failures' names it").conflicts('error')
+
+/** Resolves to undefined if no failed job is in `options.group`. */
+async function groupNamed(
+  queue: string,
+  options: Options,
+  opening: OpenLogOptions,
+): Promise<{ pattern: string; end: number; countedAt: number } | undefined> {
+  const { groups, end, countedAt } = await perform('failures', { queue, tenant: options.tenant }, options, opening)
+  const named = groups.find(({ key }) => key === options.group)
+  return named && { pattern: named.pattern, end, countedAt }
+}
+
+const noMatch = (queue: string, options: Options): string =>
+  `no failed job${ofTenant(options)} in ${queue} matches${options.error?.includes('…') ? '; for a group, use --group' : ''}`
+
 /** An unset shell variable must not select every job. */
 function parseSearched(text: string): string {
-  if (text === '') throw new InvalidArgumentError('Expected some text. To retry every failed job, use --all.')
+  if (text === '')
+    throw new InvalidArgumentError('Expected some text. For every failed job, omit the option, or retry with --all.')
   return text
 }
 

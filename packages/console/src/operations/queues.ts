@@ -84,20 +84,23 @@ const OVERLONG_SECONDS_DEFAULT = 300
 
 /**
  * Once the list is long, values are cut to previews. With `isBrief`, large jobs shorten the list, because the page asks again every few seconds.
- * `next` is the `after` of the next page, if there is one. A tenant's jobs are not counted.
+ * `next` is the `after` of the next page, if there is one. A selection of the jobs is not counted.
  */
 const listJobs = operation(
   LOOK,
   {
     ...{ queue: text, state: z.enum([...CLEARABLE, 'running']), limit: wholeUpTo(10_000, 100) },
-    ...{ tenant: optionalText, after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
+    ...{ tenant: optionalText, error: optionalText, pattern: optionalText },
+    ...{ after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
   },
-  async ({ walrus, signal, decode }, { queue: name, state, limit, tenant, after, lengthMax, isBrief }) => {
+  async ({ walrus, signal, decode }, { queue: name, state, limit, after, lengthMax, isBrief, ...choice }) => {
+    const { tenant, error, pattern: group } = choice
+    const options = { signal, tenant, error, group }
     const queue = await existingQueue(walrus, name)
     const jobs: ShownJob[] = []
     let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
     let last: number | undefined
-    for await (const page of queue.pages(state, limit, { signal, tenant, after })) {
+    for await (const page of queue.pages(state, limit, { ...options, after })) {
       const showing = page.map((sent) => {
         const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
         const [id = '', , , input] = sent.record ?? []
@@ -110,8 +113,11 @@ const listJobs = operation(
       pushAll(jobs, await Promise.all(showing))
       if (isBrief || idsLeft < 0) break
     }
-    const hasMore = last !== undefined && !(await queue.pages(state, 1, { signal, tenant, after: last }).next()).done
-    const count = tenant === undefined ? Math.max((await queue.counts({ signal }))[state], jobs.length) : undefined
+    const hasMore = last !== undefined && !(await queue.pages(state, 1, { ...options, after: last }).next()).done
+    const count =
+      (tenant ?? error ?? group) === undefined
+        ? Math.max((await queue.counts({ signal }))[state], jobs.length)
+        : undefined
     return { count, jobs, next: hasMore ? last : undefined }
   },
 )

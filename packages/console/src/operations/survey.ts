@@ -84,6 +84,8 @@ interface Entry {
   /** Set for an entity type whose inbox the caller can see. */
   hasInbox?: boolean
   sampledMs?: number
+  /** Set once its first sample has ended. Until then, its summary may lack what needs attention. */
+  isCovered?: boolean
   /** The counts at `sampledMs`: records handled by each group and, under the key null, the sum of the partitions' end offsets. */
   counts: Map<string | null, number>
   /** The groups whose records in flight the caller may not list. Asking again would only fill the nodes' logs. */
@@ -149,7 +151,7 @@ export class Survey {
     if (!this.#isSampling && performance.now() - this.#roundEndedMs >= ROUND_MS) void this.#runRound()
     if (this.#isSampling) await this.#roundOrTimeout()
     const entries = [...this.#entries.values()]
-    const covered = entries.filter(({ sampledMs }) => sampledMs !== undefined).length
+    const covered = entries.filter(({ isCovered }) => isCovered).length
     return { timeMs: Date.now(), topics: entries.map(({ summary }) => summary), covered, store: this.#store }
   }
 
@@ -252,6 +254,7 @@ export class Survey {
       else if (code !== 'FORBIDDEN') summary.error = (error as Error).message
       entry.sampledMs = performance.now()
     }
+    entry.isCovered = true
   }
 
   async #noteGroups(entry: Entry, groups: readonly GroupDescription[]): Promise<void> {
