@@ -160,6 +160,14 @@ describe('the service', () => {
     expect(await noticed(world, 2)).toEqual(ids)
   })
 
+  test('cancels no replacement when a request is repeated late', async () => {
+    const world = new ServiceWorld()
+    const cancel = { op: 'cancel', id: 'a', job: world.add({ id: 'a' }) } as const
+    expect(await world.ask(cancel)).toBe(true)
+    world.add({ id: 'a', replace: true })
+    expect([await world.ask(cancel), (await world.ask({ op: 'get', id: 'a' }))!.state]).toEqual([false, 'waiting'])
+  })
+
   test('holds back the replacement of a job that its predecessor has started under an offer', async () => {
     const world = new ServiceWorld()
     await world.ask(take(1, 1, 1))

@@ -13,6 +13,7 @@ import {
   type QueueOp,
   type QueueOperation,
   type SentJob,
+  type TakeRequest,
 } from '#actors/log/common/queue.js'
 import { DONE, FAILED, HIDDEN } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
@@ -176,7 +177,13 @@ export class RevisionStory {
   async #takeJobs(worker: Worker): Promise<void> {
     const { id, hooks, runs } = worker
     for (let sequence = 1, knowsSuspects = false; ; sequence++) {
-      const state = { parallel: 3, running: [], ending: [...runs.keys()], knowsSuspects, takesSuspect: knowsSuspects }
+      const state: Omit<TakeRequest, 'worker' | 'sequence'> = {
+        parallel: 3,
+        running: [],
+        ending: [...runs.keys()],
+        knowsSuspects,
+        takesSuspect: knowsSuspects,
+      }
       const take = { op: 'take' as const, worker: id, sequence, ...state, knowsBlocks: true, hooks }
       const reply = await this.#send<'take'>(take, worker).catch(() => this.#world.clock.sleep(20))
       if (!reply) continue

@@ -259,7 +259,8 @@ export interface QueueCalls {
   result: [{ id: string; caller: number }, SentJob | null | 'again']
   /** Ends the caller's waits for results. */
   forget: [{ caller: number }, null]
-  cancel: [{ id: string }, boolean]
+  /** Spares the jobs whose numbers are above `job`, so that a late repeat cancels no replacement. 0.7.0 ignores that. */
+  cancel: [{ id: string; job?: number | undefined }, boolean]
   /** `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. */
   retry: [{ id: string; job: number; timeMs: number }, boolean]
   /**

@@ -309,7 +309,22 @@ export class JobQueue<In = unknown, Out = unknown> {
    * failed or is unknown. To end a recurring job, use `removeSchedule`.
    */
   async cancel(id: string, options?: CallOptions): Promise<boolean> {
-    return this.#change({ op: 'cancel', id: checkId(id) }, options)
+    checkId(id)
+    // Only a job that has taken the id since the last look makes it try again.
+    for (let tried: number | undefined | null = null; ; ) {
+      const job = await this.#numberOf(id, options).catch((error) => {
+        if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
+        return undefined
+      })
+      if (job === tried) return false
+      if (await this.#change({ op: 'cancel', id, job }, options)) return true
+      tried = job
+    }
+  }
+
+  /** Resolves to -1 if no job has the id. A change that names the number spares a later job, however late it is repeated. 0.7.0 lacks the request. */
+  async #numberOf(id: string, options: CallOptions | undefined): Promise<number> {
+    return (await this.#change({ op: 'remove', id, job: null }, options)) ?? -1
   }
 
   /**
@@ -321,9 +336,9 @@ export class JobQueue<In = unknown, Out = unknown> {
     checkId(id)
     this.#service.client.requireWritable('changing a queue')
     await unlessAborted(signalOf(options), this.#service.useRevisions())
-    const job = await this.#change({ op: 'remove', id, job: null }, options)
+    const job = await this.#numberOf(id, options)
     // Another caller may have removed it since.
-    return job !== null && (await this.#change({ op: 'remove', id, job }, options)) !== null
+    return job >= 0 && (await this.#change({ op: 'remove', id, job }, options)) !== null
   }
 
   /** Gives a failed or cancelled job all its attempts again. Resolves to false for any other. */

@@ -125,7 +125,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   get: { id: isId },
   result: { id: isId, caller: isCount },
   forget: { caller: isCount },
-  cancel: { id: isId },
+  cancel: { id: isId, job: isOptional(Number.isInteger) },
   retry: { id: isId, job: isCount, timeMs: Number.isFinite },
   retryAll: {
     error: isOptional(isErrorText),

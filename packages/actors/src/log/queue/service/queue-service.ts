@@ -37,6 +37,7 @@ const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
 /** About what the row of a retried job takes. */
 const RETRY_BYTES = 32
+const NEVER = Number.POSITIVE_INFINITY
 
 type OpenCall = Call & { reject(error: unknown): void }
 /** Makes an answer once the turn's entry is durable. */
@@ -450,9 +451,11 @@ export class QueueService {
       return () => (slot < 0 ? null : job)
     }
     if (request.op === 'cancel') {
-      const isEarlierCancelled = this.#cancel(state.findSuperseded(idHash), nowMs)
-      const isCancelled = this.#cancel(slot, nowMs)
-      return () => isCancelled || isEarlierCancelled
+      const isMeant = (one: number): boolean => one >= 0 && table.double(one, NUMBER) <= (request.job ?? NEVER)
+      // A superseded job whose replacement has gone has no number to name it by.
+      const meant = [state.findSuperseded(idHash), slot].filter((one) => isMeant(one) || (one >= 0 && slot < 0))
+      const isCancelled = meant.map((one) => this.#cancel(one, nowMs)).includes(true)
+      return () => isCancelled
     }
     if (slot < 0) return () => false
     const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
@@ -461,10 +464,9 @@ export class QueueService {
     return () => job === request.job
   }
 
-  /** Does nothing for slot -1. */
   #cancel(slot: number, nowMs: number): boolean {
     const { state } = this.#store
-    const isCancelled = slot >= 0 && state.cancel(slot, nowMs)
+    const isCancelled = state.cancel(slot, nowMs)
     if (isCancelled && state.table.stateOf(slot) === RUNNING)
       this.#workers.onCancelled(state.table.double(slot, NUMBER))
     return isCancelled
