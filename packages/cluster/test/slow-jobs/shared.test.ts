@@ -4,6 +4,7 @@ import { onSharedLog } from './stages.js'
 import { FAULTS, type Fault, Story } from './story.js'
 
 const COMMON: Fault[] = ['a rolling deploy', 'a kill', 'a record that crashes its worker', 'a pause of everything']
+const SEED_OF_HALT = 96
 
 for (const fault of Object.keys(FAULTS) as Fault[]) {
   test(`slow jobs on a shared log get through ${fault}`, { tags: COMMON.includes(fault) ? [] : 'deep' }, async () => {
@@ -15,13 +16,19 @@ for (const fault of Object.keys(FAULTS) as Fault[]) {
 }
 
 test('a partition whose slow jobs overlap moves when they have ended', async () => {
-  let story!: Story
-  await onSharedLog(62, (stage) => {
-    story = new Story(stage)
-    return story.tell('a kill')
-  })
-  const [slow, held] = [story.jobs[30], story.jobs[42]]
-  expect(held.partition).toBe(slow.partition)
-  expect(held.runs[0].worker).not.toBe(slow.runs[0].worker)
-  expect(held.runs[0].startMs - slow.runs[0].endMs!).toBeLessThan(100)
+  // Few seeds reach such a halt, and any change of the protocol shifts them. So it goes on from the last one that did.
+  for (let seed = SEED_OF_HALT; seed < SEED_OF_HALT + 200; seed++) {
+    let story!: Story
+    await onSharedLog(seed, (stage) => {
+      story = new Story(stage)
+      return story.tell('a kill')
+    })
+    const isMovedAfterSlowJob = ({ partition, run }: Story['halted'][number]): boolean =>
+      story.jobs.some(({ partition: own, ms, runs: [slow] }) => {
+        const gapMs = run.startMs - slow.endMs!
+        return own === partition && ms > 1000 && slow.worker !== run.worker && gapMs >= 0 && gapMs < 100
+      })
+    if (story.halted.some(isMovedAfterSlowJob)) return
+  }
+  expect.unreachable('no held job has started in another worker as soon as the slow one had ended')
 })

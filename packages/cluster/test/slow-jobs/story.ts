@@ -229,6 +229,8 @@ const topicsOf = (walrus: Walrus): Promise<Topic<number>[]> =>
 
 export class Story {
   readonly stage: Stage
+  /** The waits that only a later halt explains. */
+  readonly halted: Wait[] = []
   readonly jobs: Job[] = []
   sender!: { process: StageProcess; topics?: Topic<number>[]; producers: Producer<number>[] }
   readonly #trace: Trace | undefined
@@ -457,6 +459,7 @@ export class Story {
         const wait = { partition, fromMs, run }
         const waitedMs = Math.round(run.startMs - fromMs)
         const isAllowed = waitedMs <= waitMs(wait) || this.#isInLaterHalt(wait, faultMs)
+        if (isAllowed && waitedMs > waitMs(wait)) this.halted.push(wait)
         assert(isAllowed, `job ${id} of ${ms} ms waited for ${waitedMs} ms in partition ${partition}`)
         if (ms === SHORT_MS && run === runs[0]) waitsMs.push(waitedMs)
         if (run.endMs !== undefined) break
