@@ -166,6 +166,12 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'JobQueue.retry': ({ queue }, options) => queue.retry('later', options),
   'JobQueue.counts': ({ queue }, options) => queue.counts(options),
   'JobQueue.list': ({ queue }, options) => queue.list('waiting', options),
+  'JobQueue.jobs': ({ queue }, options) => toArray(queue.jobs('waiting', options)),
+  'JobQueue.retryAll': ({ queue }, options) => queue.retryAll(options),
+  'JobQueue.addIn': ({ walrus, queue }) => walrus.transaction((tx) => void queue.addIn(tx, 5, { id: 'committed' })),
+  'JobQueue.remove': ({ queue }, options) => queue.remove('committed', options),
+  'JobQueue.schedules': ({ queue }, options) => queue.schedules(options),
+  'JobQueue.removeSchedule': ({ queue }, options) => queue.removeSchedule('none', options),
   'JobQueue.clear': ({ queue }, options) => queue.clear('waiting', options),
   'JobQueue.resume': ({ queue }, options) => queue.resume(options),
 

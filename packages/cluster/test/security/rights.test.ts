@@ -61,9 +61,9 @@ describe('authorization', () => {
       const outcomes = await Promise.all(asked)
       return ops.filter((_, at) => outcomes[at] !== 'FORBIDDEN').join(' ')
     }
-    expect(await allowed({ produce: ['jobs'] })).toBe('settings clock areNew cancel')
+    expect(await allowed({ produce: ['jobs'] })).toBe('settings clock areNew cancel remove useRevisions')
     expect(await allowed({ consume: ['jobs'] })).toBe(
-      'settings clock take report wake beat withdraw leave get result forget counts status list',
+      'settings clock take report wake beat withdraw leave get result forget counts status list failures',
     )
     expect(await allowed({ admin: ['jobs'] })).toBe(Object.keys(QUEUE_RIGHTS).join(' '))
     expect(await allowed({ admin: ['other'], group: ['*'], operate: true })).toBe('')

@@ -12,7 +12,13 @@ export const NON_RETRYABLE = 'walrusNonRetryable'
  */
 export class NonRetryableError extends Error {
   /** Takes the same arguments as `Error`. */
-  constructor(message?: string, options?: { cause?: unknown }) {
+  constructor(
+    message?: string,
+    options?: {
+      /** The underlying error. Default: none. */
+      cause?: unknown
+    },
+  ) {
     super(message, options)
     Object.assign(this, { [NON_RETRYABLE]: true })
   }

@@ -131,9 +131,23 @@ export type WorkOptions<In = unknown, Out = unknown> = {
    * Called for each job that has failed for good, once that is stored, in one worker that has this hook. A crash may repeat the call. If it throws,
    * or takes over 30 s, the worker warns and goes on. Default: none.
    */
-  onFailed?: ((job: JobInfo<In, Out> & { error: string }) => unknown) | undefined
+  onFailed?:
+    | ((
+        job: JobInfo<In, Out> & {
+          /** The error of its last attempt. */
+          error: string
+        },
+      ) => unknown)
+    | undefined
   /** Like `onFailed`, for each job that is done. Default: none. */
-  onDone?: ((job: JobInfo<In, Out> & { result: Out }) => unknown) | undefined
+  onDone?:
+    | ((
+        job: JobInfo<In, Out> & {
+          /** The handler's result. */
+          result: Out
+        },
+      ) => unknown)
+    | undefined
 }
 
 /** The second argument of a job's handler. */
