@@ -220,9 +220,12 @@ test('during an outage, close rejects in each process that has changed the log, 
 
 test("close rejects in an outage even if the forwarding thread's exit overtakes its last reply", async () => {
   const host = await mirroredHost()
+  const first = await startSharer(host.directory, { store: host.store })
   const walrus = await openShared(host.directory, { store: host.impatient })
   const topic = await walrus.topic('orders', { codec: 'json' })
   host.isDown = true
+  await kill(first)
+  await reports(walrus, 'owner-changed')
   await topic.append(0)
   const { postMessage } = MessagePort.prototype
   let isHeld = false
