@@ -11,6 +11,8 @@ import type { ScheduleTarget } from './schedule.js'
 
 /** The header that holds a job's `JobHeader`. The record's key is the job's id. */
 export const QUEUE_HEADER = 'walrus-queue'
+/** Marks the headers of an add that has waited for the feature `revised-jobs`. It is not stored, so a copy of a record lacks it. */
+export const MAY_REVISE = Symbol.for('walrus-log.may-revise')
 
 /** Anyone may have written it, so an invalid field counts as absent. */
 export interface JobHeader {

@@ -20,6 +20,7 @@ import {
   type JobHeader,
   type JobState,
   type ListedState,
+  MAY_REVISE,
   QUEUE_HEADER,
   type QueueAnswer,
   type QueueOp,
@@ -493,8 +494,17 @@ export class JobQueue<In = unknown, Out = unknown> {
    * @internal
    */
   async stored(id: string, options?: CallOptions): Promise<StoredJob | undefined> {
-    const sent = isId(id) ? await this.#ask({ op: 'get', id }, options) : null
+    const sent = await this.sent(id, options)
     return sent === null ? undefined : storedJobOf(this.#codec, sent, id)
+  }
+
+  /**
+   * The job with this id, as `pages` would yield it.
+   *
+   * @internal
+   */
+  async sent(id: string, options?: CallOptions): Promise<SentJob | null> {
+    return isId(id) ? this.#ask({ op: 'get', id }, options) : null
   }
 
   /**
@@ -577,7 +587,7 @@ function headersOf(options: AddOptions, dueAt: number | undefined): RecordOption
   if (dueAt !== undefined) header.dueAt = dueAt
   if (replace) header.replace = true
   if (overlap === 'skip') header.overlap = overlap
-  return { [QUEUE_HEADER]: header }
+  return replace || overlap === 'skip' ? { [QUEUE_HEADER]: header, [MAY_REVISE]: true } : { [QUEUE_HEADER]: header }
 }
 
 const isId = (id: string): boolean => typeof id === 'string' && id.length <= ID_LENGTH_MAX && id.isWellFormed()
