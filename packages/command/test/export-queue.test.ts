@@ -1,11 +1,13 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import type { JobQueue } from '@walrus-log/actors'
-import { QUEUE_HEADER } from '@walrus-log/actors/internal/log/common/queue.js'
+import { MAY_REVISE, QUEUE_HEADER } from '@walrus-log/actors/internal/log/common/queue.js'
 import { DUE_HEADER, JOB_HEADER } from '@walrus-log/actors/internal/log/common/schedule.js'
 import { shellWord } from '@walrus-log/core'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ingest } from '#cluster/index.js'
+import type { CommandContext } from '#command/context.js'
+import { exportJobs } from '#command/records/export-jobs.js'
 import { watchLog } from '#command/records/watch.js'
 import { openInlineLog, temporaryDirectory, untilPasses } from '../../actors/test/log/fixture.js'
 import { walrus, walrusIngest } from './support/walrus-command.js'
@@ -90,7 +92,12 @@ test('an import adds every exported occurrence of a schedule that skips', async 
   const [dir, copy] = [temporaryDirectory(), temporaryDirectory()]
   const queue = await (await openInlineLog(dir)).queue<number>('jobs')
   for (const dueMs of [1, 2]) {
-    const headers = { [QUEUE_HEADER]: { overlap: 'skip' }, [JOB_HEADER]: 'sync', [DUE_HEADER]: dueMs }
+    const headers = {
+      [QUEUE_HEADER]: { overlap: 'skip' },
+      [JOB_HEADER]: 'sync',
+      [DUE_HEADER]: dueMs,
+      [MAY_REVISE]: true,
+    }
     await queue.topic.append(dueMs, { key: `sync@${dueMs}`, headers })
     expect(await queue.cancel(`sync@${dueMs}`)).toBe(true)
   }
@@ -99,6 +106,64 @@ test('an import adds every exported occurrence of a schedule that skips', async 
   await walrusIngest([fileOf('jobs.ndjson', stdout), '--dir', copy])
   const ingested = await (await openInlineLog(copy)).queue('jobs')
   expect((await ingested.list('waiting')).map(({ id }) => id)).toEqual(['sync@1', 'sync@2'])
+})
+
+/** Exports the queue as NDJSON, and awaits `meanwhile` before each page of jobs is fetched. */
+async function exportDuring(queue: JobQueue, meanwhile: (page: number) => Promise<unknown>): Promise<string> {
+  let [text, page] = ['', 0]
+  const pages = queue.pages.bind(queue)
+  vi.spyOn(queue, 'pages').mockImplementation(async function* (...given) {
+    await meanwhile(page++)
+    for await (const jobs of pages(...given)) {
+      yield jobs
+      await meanwhile(page++)
+    }
+  })
+  const stdout = { escaped: (lines: string) => lines, write: (lines: string) => (text += lines) }
+  const context = { stdout, stderr: { line() {} } } as unknown as CommandContext
+  expect(
+    await exportJobs(queue, { format: 'ndjson', dir: '', redriven: true }, new AbortController().signal, context),
+  ).toBe(0)
+  return text
+}
+
+test.each(['writable', 'read-only'])('an export of a %s log has each replaced job once', async (kind) => {
+  const [dir, copy] = [temporaryDirectory(), temporaryDirectory()]
+  const queue = await (await openInlineLog(dir)).queue('jobs')
+  const ids = Array.from({ length: 2100 }, (_, index) => `job-${index}`)
+  await queue.addAll(ids.map((id) => ({ id, input: 'old' })))
+  const source = kind === 'writable' ? queue : await (await openInlineLog(dir, { readOnly: true })).queue('jobs')
+  const replace = (id: string, input: string) => queue.add(input, { id, replace: true })
+  const text = await exportDuring(source, async (page) => {
+    if (page === 0) return
+    if (page === 1) {
+      for (const id of ['job-0', 'job-2050', 'job-2051']) await replace(id, 'new')
+      await queue.cancel('job-2051')
+    }
+    // This job always stays more than a page ahead.
+    await queue.addAll(Array.from({ length: 2001 }, () => ({ input: 'later' })))
+    await replace('job-2060', 'moving')
+  })
+  const kept = ids.filter((id) => !['job-2050', 'job-2051', 'job-2060'].includes(id))
+  const expected = [...kept.map((id) => [id, 'old']), ['job-2050', 'new'], ['job-2060', 'moving']]
+  const { summary } = await walrusIngest([fileOf('jobs.ndjson', text), '--dir', copy])
+  expect(summary).toMatchObject({ records: expected.length, verified: true })
+  const ingested = await (await (await openInlineLog(copy)).queue('jobs')).list('waiting', { limit: 10_000 })
+  expect(ingested.map(({ id, input }) => [id, input])).toEqual(expected)
+})
+
+test('an export fails if the queue has trimmed the records that tell which jobs were replaced', async () => {
+  const queue = await (await openInlineLog()).queue('jobs')
+  await queue.add('old', { id: 'a', afterMs: 3_600_000 })
+  const exported = exportDuring(queue, async (page) => {
+    if (page > 0) return
+    const { offset } = await queue.topic.append('first')
+    await queue.add('new', { id: 'a', afterMs: 3_600_000, replace: true })
+    await queue.addAll(Array.from({ length: 30 }, () => ({ input: 'x'.repeat(1024 * 1024) })))
+    await queue.clear('waiting')
+    await untilPasses(async () => expect((await queue.topic.stats()).partitions[0].first).toBeGreaterThan(offset + 1))
+  })
+  await expect(exported).rejects.toMatchObject({ message: expect.stringContaining('export again') })
 })
 
 test("stats --watch counts a queue's jobs, and not its entries", async () => {

@@ -2,7 +2,7 @@
 
 import type { Codec, JobQueue } from '@walrus-log/actors'
 import type { JobHeader, JobRecord, QueueSettings, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
-import { toUtf8, WalrusError } from '@walrus-log/core'
+import { systemErrorCode, toUtf8, WalrusError } from '@walrus-log/core'
 import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_OK } from '../exit-code.js'
@@ -13,13 +13,15 @@ import { type ExportedRecord, JOBS_CSV_HEADER, recordAsCsv, recordAsNdjson } fro
 /** The options of `walrus read` that select records. */
 const SELECTIONS = ['from', 'to', 'partition', 'follow', 'group', 'key', 'grep', 'where'] as const
 
+const UNFINISHED = ['waiting', 'delayed', 'running']
+
 type ExportOptions = { [Name in (typeof SELECTIONS)[number]]?: unknown } & Place & {
     format?: string
     limit?: number
     redriven?: boolean | undefined
   }
 
-/** Prints the unfinished jobs that were added before the call, in their order. */
+/** Prints the unfinished jobs that were added before the call, in their order, and then those that were replaced before their turn. */
 export async function exportJobs(
   queue: JobQueue,
   options: ExportOptions,
@@ -41,18 +43,19 @@ export async function exportJobs(
     )
   const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
   if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
-  let [lost, cancelling, tried] = [0, 0, 0]
-  for await (const page of queue.pages('unfinished', options.limit ?? Number.POSITIVE_INFINITY, { signal })) {
-    const earlier = page.filter(({ job }) => job < seen)
-    const jobs = earlier.filter(({ isCancelling, isSuperseded }) => !isCancelling && !isSuperseded)
-    cancelling += earlier.filter(({ isCancelling, isSuperseded }) => isCancelling && !isSuperseded).length
+  let [lost, cancelling, tried, left] = [0, 0, 0, options.limit ?? Number.POSITIVE_INFINITY]
+  for await (const page of unfinishedJobs(queue, seen, left, signal)) {
+    const listed = page.slice(0, left)
+    const jobs = listed.filter(({ isCancelling }) => !isCancelling)
+    cancelling += listed.length - jobs.length
     tried += jobs.filter(({ state, attempts }) => attempts > Number(state === 'running')).length
     const lines = jobs.flatMap((job) =>
       job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),
     )
     lost += jobs.length - lines.length
     if (lines.length > 0) await stdout.write(`${stdout.escaped(lines.join('\n'))}\n`)
-    if (earlier.length < page.length || stdout.isClosed) break
+    left -= listed.length
+    if (left === 0 || stdout.isClosed) break
   }
   const [done, failed, cancelled] = [counts[3], counts[4], counts[5] + cancelling]
   if (done + failed + cancelled > 0)
@@ -66,6 +69,72 @@ export async function exportJobs(
   if (lost === 0) return EXIT_OK
   const message = `the export lacks ${lost} of the jobs, whose records are damaged or were moved meanwhile; export again, or run 'walrus verify'`
   throw new WalrusError('SEGMENT_CORRUPT', message)
+}
+
+/**
+ * Yields the unfinished jobs below the offset `seen`, with each id at most once. A replacement moves a job to the end of the list, and can do so
+ * again before the list gets there. So the log tells which ids were replaced before their turn, and those follow.
+ */
+async function* unfinishedJobs(
+  queue: JobQueue,
+  seen: number,
+  limit: number,
+  signal: AbortSignal,
+): AsyncGenerator<SentJob[], void, undefined> {
+  const exported = new Set<string>()
+  for await (const page of queue.pages('unfinished', limit, { signal })) {
+    const jobs = page.filter(({ job, isSuperseded }) => job < seen && !isSuperseded)
+    for (const { record, isCancelling } of jobs) if (record !== null && !isCancelling) exported.add(record[0])
+    yield jobs
+    if (page.at(-1)!.job >= seen) break
+  }
+  const { seen: end } = await queue.status({ signal })
+  const missing = new Set<string>()
+  for await (const id of replacedIds(queue, seen, end, signal)) if (!exported.has(id)) missing.add(id)
+  if (missing.size === 0) return
+  // In a read-only log, a page costs no more than one job.
+  for await (const page of queue.pages('unfinished', Number.POSITIVE_INFINITY, { signal, after: seen - 1 })) {
+    yield page.filter(({ record, isSuperseded }) => record !== null && !isSuperseded && missing.delete(record[0]))
+    if (missing.size === 0 || page.at(-1)!.job >= end) break
+  }
+  for (const id of missing) {
+    const job = await queue.sent(id, { signal })
+    if (job !== null && UNFINISHED.includes(job.state)) yield [job]
+  }
+}
+
+/** Yields the ids of the records with `replace` between these offsets. */
+async function* replacedIds(
+  { topic }: JobQueue,
+  from: number,
+  to: number,
+  signal: AbortSignal,
+): AsyncGenerator<string> {
+  const goneError = (cause?: unknown): WalrusError =>
+    new WalrusError(
+      'OFFSET_OUT_OF_RANGE',
+      `the export may lack jobs that were replaced meanwhile, because those records of queue ${topic.name} are gone; stop its workers, and export again`,
+      { cause },
+    )
+  try {
+    for await (const batch of to > from ? topic.read({ from, to, signal }) : []) {
+      if (batch.gap !== undefined) throw goneError()
+      for (const record of batch) if (replaces(record.packedHeaders) && record.keyText !== null) yield record.keyText
+    }
+  } catch (error) {
+    throw systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE' ? goneError(error) : error
+  }
+}
+
+function replaces(packed: Uint8Array | null): boolean {
+  try {
+    return (
+      packed !== null && (unpackValue(packed) as Record<string, JobHeader | undefined>)[QUEUE_HEADER]?.replace === true
+    )
+  } catch {
+    // The queue, too, ignores headers that cannot be decoded.
+    return false
+  }
 }
 
 function settingsNotes(name: string, { isPaused, ...limits }: QueueSettings): string[] {
@@ -106,7 +175,7 @@ function recordOf(sent: SentJob, [id, timestamp, stored, bytes]: JobRecord, code
   }
 }
 
-/** A retry changes when a job is due, but not its headers. With `replace`, a repeated import would run the job again, and with `overlap` it could skip it. */
+/** A retry changes when a job is due, but not its headers. An import is an append, which cannot set `replace` or `overlap`. */
 function exportedHeaders({ state, timeMs }: SentJob, stored: Uint8Array | null): Uint8Array | null {
   try {
     const headers = (stored === null ? {} : unpackValue(stored)) as Record<string, JobHeader | undefined>
