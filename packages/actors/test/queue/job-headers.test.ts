@@ -1,6 +1,7 @@
 // The headers of records that are appended to a queue's topic, which may have been copied from any other record.
 
 import { expect, test } from 'vitest'
+import { inTraceOf } from '#actors/index.js'
 import { openInlineLog, readAll, untilPasses } from '../log/fixture.js'
 import { ServiceWorld } from './service-world.js'
 
@@ -63,6 +64,64 @@ test('a due time may be a date or have a fraction, and an invalid option is refu
   expect((await queue.list('delayed')).map(({ dueAt }) => dueAt)).toEqual([dueMs, dueMs])
   // Earlier releases know only integers.
   expect(await readAll(queue.topic)).toMatchObject([optionsOf({ dueAt: dueMs }), optionsOf({ dueAt: dueMs })])
+})
+
+test('only add can set replace or overlap, because it waits until no release is left that ignores them', async () => {
+  const walrus = await openInlineLog()
+  const queue = await walrus.queue('jobs')
+  await queue.add(1, { id: 'a' })
+  const producer = queue.topic.producer()
+  for (const header of [{ replace: true }, { overlap: 'skip' }]) {
+    const headers = { 'walrus-queue': header }
+    for (const call of [
+      () => queue.topic.append(2, { key: 'a', headers }),
+      async () => producer.send(2, { key: 'a', headers }),
+      () => producer.appendBatch([2], { key: 'a', headers }),
+      () => queue.topic.schedule(2, { key: 'a', headers, afterMs: 0 }),
+      () => queue.topic.schedule(2, { id: 'tick', headers, everyMs: DAY_MS }),
+      () => walrus.transaction((tx) => tx.append(queue.topic, 2, { key: 'a', headers })),
+    ])
+      await expect(call()).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringContaining(`cannot set ${Object.keys(header)}`),
+      })
+  }
+  await queue.topic.append(3, { key: 'a', headers: { 'walrus-queue': { replace: false, overlap: null } } })
+  expect((await readAll(queue.topic)).map(({ value }) => value)).toEqual([1, 3])
+})
+
+test('an add that has to wait for room still replaces its job', async () => {
+  const queue = await (await openInlineLog()).queue<[number, string]>('jobs')
+  const large = 'x'.repeat(256 * 1024)
+  await queue.addAll(Array.from({ length: 20 }, (_, index) => ({ id: 'a', input: [index, large], replace: true })))
+  expect((await queue.list('waiting')).map(({ input }) => input[0])).toEqual([19])
+})
+
+test('an add in a trace, whose headers are copied, still sets replace and overlap', async () => {
+  const queue = await (await openInlineLog()).queue('jobs')
+  const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`
+  await inTraceOf({ headers: { traceparent } }, async () => {
+    for (const input of [1, 2]) await queue.add(input, { id: 'a', replace: true })
+    await queue.add(3, { id: 'tick', everyMs: DAY_MS, overlap: 'skip' })
+  })
+  expect((await readAll(queue.topic))[1].headers).toEqual({ traceparent, 'walrus-queue': { replace: true } })
+  expect(await queue.schedules()).toMatchObject([{ overlap: 'skip' }])
+})
+
+test("a job with the headers of a dead letter or an occurrence loses the original's replace and overlap", async () => {
+  const walrus = await openInlineLog()
+  const [first, second] = [await walrus.queue('first'), await walrus.queue('second')]
+  const worker = first.work(() => Promise.reject(new Error('no')), { deadLetters: 'letters' })
+  await expect(first.result((await first.add(1, { id: 'a', tenant: 'acme', replace: true })).id)).rejects.toThrow('no')
+  await worker.close()
+  await first.add(2, { id: 'tick', everyMs: DAY_MS, overlap: 'skip' })
+  await first.topic.runScheduled('tick')
+  await untilPasses(async () => expect(await readAll(first.topic)).toHaveLength(2))
+  const [[letter], [, occurrence]] = [await readAll(await walrus.topic('letters')), await readAll(first.topic)]
+  const optionsOf = ({ headers }: typeof letter) => headers!['walrus-queue']
+  expect([letter, occurrence].map(optionsOf)).toMatchObject([{ replace: true }, { overlap: 'skip' }])
+  for (const { headers } of [letter, occurrence]) await second.topic.append(3, { key: 'b', headers })
+  expect((await readAll(second.topic)).map(optionsOf)).toEqual([{ tenant: 'acme', failed: expect.any(Array) }, {}])
 })
 
 test("the service honours another client's date, and warns once of its invalid options", async () => {

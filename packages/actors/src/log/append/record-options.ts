@@ -60,7 +60,8 @@ export function encodeRecordOptions(
   const level = recordLevel(durability, durabilityMax)
   const keyBytes = encodeKey(key)
   let headersBytes = encodeHeaders(headers)
-  if (queue !== undefined && headersBytes !== undefined) headersBytes = headersForQueue(headersBytes, keyBytes, queue)
+  if (queue !== undefined && headersBytes !== undefined)
+    headersBytes = headersForQueue(headers!, headersBytes, keyBytes, queue)
   given.key = keyBytes
   given.headers = headersBytes
   given.timestamp = timestampMs

@@ -156,7 +156,7 @@ export class ScheduleRequests implements OpenProducer {
     // Copy, because the caller may reuse its buffers immediately.
     const key = copyOf(encodeKey(checked.key))
     let packed = encodeHeaders(checked.headers)
-    if (owner === 'queue') packed &&= headersForQueue(packed, key ?? undefined, name)
+    if (owner === 'queue') packed &&= headersForQueue(checked.headers!, packed, key ?? undefined, name)
     const headers = copyOf(repeat === undefined ? packed : recurringHeaders(packed))
     const encoded = value === null && key !== null ? null : copyOf(CODECS[codec].encode(value, name))
     const item: ScheduleItem = { dueMs, partition, key, headers, value: encoded }
