@@ -20,7 +20,7 @@ export const RELAY_RULES = [
   ]),
   story('appended at once', 'a relayed answer is appended too', [
     'entities/routing/relay-inbox',
-    '«store.appendAnswer»(entry, value, headers, (error) => {',
+    '«store.appendAnswer»(entry, value, headers, isAhead',
     '(isAhead ? () => done(undefined) : store.appendAnswer.bind(store))',
   ]),
   story('is lost, and nothing follows', 'a sender reads the answers from where the relay saw them end', [
@@ -55,8 +55,8 @@ export const RELAY_RULES = [
   ]),
   overtaken('keep their place', 'an event lists the earlier messages without an event', [
     'entities/storage/entry',
-    '«this.eventless.add(call)»',
-    '0',
+    'if («call === undefined || source !== undefined») return',
+    'true',
   ]),
   overtaken('keep their place', 'a stored state has the overtaken messages', [
     'entities/storage/entity-state',

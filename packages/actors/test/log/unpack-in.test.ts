@@ -1,6 +1,7 @@
 import { Region } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { CODECS } from '#actors/log/values/codec.js'
+import { unpack } from '#actors/log/values/msgpack.js'
 
 const { encode, decode } = CODECS.msgpack
 
@@ -15,6 +16,13 @@ test('decoded values of any size share no memory with the read window or with ea
   expect(decoded).toEqual(values)
 })
 
+test.each([Uint8Array, Buffer])('unpacked bytes have the class of their source, and their own memory: %#', (Bytes) => {
+  const sizes = Array.from({ length: 250 }, (_, size) => size)
+  const copyOf = (bytes: Uint8Array) => (Bytes === Buffer ? Buffer.from(bytes) : new Uint8Array(bytes))
+  const unpacked = sizes.map((size) => unpack(copyOf(encode(Buffer.alloc(size, size)))))
+  expect(unpacked).toStrictEqual(sizes.map((size) => copyOf(Buffer.alloc(size, size))))
+})
+
 test.each([10, 300])(
   'a truncated value is rejected even after the complete value was decoded: %i characters',
   (size) => {
@@ -25,6 +33,8 @@ test.each([10, 300])(
     for (let length = 0; length < bytes.length; length++) {
       expect(decode(region, 8, bytes.length)).toEqual(value)
       expect(() => decode(region, 8, length), `${length} bytes`).toThrow()
+      expect(unpack(bytes)).toEqual(value)
+      expect(() => unpack(bytes.subarray(0, length)), `${length} bytes`).toThrow()
     }
   },
 )

@@ -3,7 +3,7 @@
 import { backoffMs } from '@walrus-log/core'
 import type { Parcel } from '../../log/common/relay.js'
 import { decodeRelayedBatch, type RelayedMessage } from '../../log/common/relayed-messages.js'
-import { pack, unpack } from '../../log/values/msgpack.js'
+import { unpack } from '../../log/values/msgpack.js'
 import { inNoContext } from '../../runtime/async-context.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
 import { queueMicrotask } from '../../runtime/timers.js'
@@ -13,14 +13,13 @@ import type { EntityRelay } from '../storage/entity-log.js'
 import type { AnswerHeaders } from '../storage/entity-state.js'
 import type { KeyEntry } from '../storage/entry.js'
 import type { PartitionStore } from '../storage/partition-store.js'
-import { type EntityMessage, type InboxHeaders, messageOfInbox, type RelayedAnswers } from './messages.js'
+import { type EntityMessage, type InboxHeaders, messageOfInbox, packAnswers, type RelayedAnswers } from './messages.js'
 import { RelaySession } from './relay-session.js'
 
 /** A larger answer goes through the log. */
 const ANSWER_BYTES_MAX = 1024 * 1024
-/** The limit on the answers that are relayed but not durable yet, with `ANSWER_OVERHEAD_BYTES` for each. Further ones wait for their append. */
+/** While more than this is not durable yet, further answers wait for their append. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024
-const ANSWER_OVERHEAD_BYTES = 256
 /** Answers of this size are sent before their turn ends. */
 const OUTBOX_BYTES_FULL = 256 * 1024
 /** How long an opening shard waits for the relay before it serves the inbox alone. */
@@ -57,7 +56,6 @@ export class RelayInbox {
   readonly #options: RelayInboxOptions
   /** The session of each unanswered call's sender. */
   readonly #senders = new Map<number, number>()
-  #aheadBytes = 0
   /** This turn's answers, by session. */
   readonly #outbox = new Map<number, { answers: RelayedAnswers | null; isProven: boolean }>()
   #outboxBytes = 0
@@ -143,17 +141,19 @@ export class RelayInbox {
       this.#dismiss(sender)
       return store.appendAnswer(entry, value, headers, done)
     }
-    const session = this.#session
     const needsAppend = proof === 'append' || (proof === 'none' && !relay.canCheck)
-    const isAhead = !needsAppend && this.#aheadBytes <= AHEAD_BYTES_MAX
-    const bytes = isAhead ? value.length + ANSWER_OVERHEAD_BYTES : 0
-    this.#aheadBytes += bytes
+    const isAhead = !needsAppend && store.answerBytesInFlight <= AHEAD_BYTES_MAX
     if (isAhead) this.#send(sender, value, headers, proof === 'events')
-    store.appendAnswer(entry, value, headers, (error) => {
-      this.#aheadBytes -= bytes
-      if (!isAhead && error === undefined && this.#session === session) this.#send(sender, value, headers, true)
+    store.appendAnswer(entry, value, headers, isAhead ? done : this.#sendingFirst(sender, value, headers, done))
+  }
+
+  /** Returns a `done` that first relays the answer, if it is durable. */
+  #sendingFirst(sender: number, value: Uint8Array, headers: AnswerHeaders, done: Done): Done {
+    const session = this.#session
+    return (error) => {
+      if (error === undefined && this.#session === session) this.#send(sender, value, headers, true)
       done(error)
-    })
+    }
   }
 
   #send(sender: number, value: Uint8Array, { call, isRefusal }: AnswerHeaders, isProven: boolean): void {
@@ -186,9 +186,8 @@ export class RelayInbox {
     const session = this.#session
     const { store } = this.#options
     const parcels: Parcel[] = []
-    // Copied, because a view would be cloned with all of its buffer.
     for (const [sender, { answers, isProven }] of this.#outbox)
-      parcels.push([sender, answers && new Uint8Array(pack(answers, 'answers')), isProven])
+      parcels.push([sender, answers && packAnswers(answers), isProven])
     const bytes = this.#outboxBytes
     this.#outbox.clear()
     this.#outboxBytes = 0

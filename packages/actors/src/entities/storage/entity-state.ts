@@ -248,7 +248,10 @@ export class EntityState {
    * because its sender reads the answer first.
    */
   noteAnswer(id: MessageId, answer: Uint8Array | undefined, limits: IdLimits, timeMs: number): boolean {
-    const wasBegun = this.#begun?.delete(id) ?? false
+    const wasBegun = this.#begun?.has(id) ?? false
+    // Drop the map with its last entry, because deleting that entry would allocate a new table.
+    if (wasBegun && this.#begun!.size === 1) this.#begun = undefined
+    else this.#begun?.delete(id)
     if (typeof id === 'number') return this.#forgetOvertaken(id) || wasBegun
     this.expiresMs = undefined
     this.#answers ??= new RememberedAnswers()

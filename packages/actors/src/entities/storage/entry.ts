@@ -30,8 +30,8 @@ export class KeyEntry {
   busyReminders: { has(name: string): boolean } | undefined
   /** The entity that is using this entry. It is set after `entryOf`, and cleared by `release`. */
   holder: object | undefined
-  /** The messages that the key's next event overtakes, by number. Undefined if there are none. */
-  eventless: Set<number> | undefined
+  /** The messages that the key's next event overtakes, by number. Usually there is at most one, which needs no set. */
+  eventless: number | Set<number> | undefined
 
   constructor(key: string) {
     this.key = key
@@ -41,13 +41,16 @@ export class KeyEntry {
   /** Call when a message begins or is refused. A subscription's records need no number, because their offsets order them. */
   addEventless({ call, source }: { call: number | undefined; source: string | undefined }): void {
     if (call === undefined || source !== undefined) return
-    this.eventless ??= new Set()
-    this.eventless.add(call)
+    const { eventless = call } = this
+    if (typeof eventless === 'object') eventless.add(call)
+    else this.eventless = eventless === call ? call : new Set([eventless, call])
   }
 
   /** Call when a message appends an event, and when its answer is durable. */
   deleteEventless(call: number | undefined): void {
-    if (call !== undefined && this.eventless?.delete(call) && this.eventless.size === 0) this.eventless = undefined
+    const { eventless } = this
+    const wasLast = typeof eventless === 'object' ? eventless.delete(call!) && eventless.size === 0 : eventless === call
+    if (wasLast) this.eventless = undefined
   }
 }
 

@@ -24,7 +24,7 @@ import {
   warnOfGap,
 } from './states.js'
 import { EntityTrimmer } from './trimming.js'
-import { TurnWriter } from './turn-writer.js'
+import { FORWARDED_BATCH_MAX, TurnWriter } from './turn-writer.js'
 
 export interface StoreServices {
   nowMs(): number
@@ -58,6 +58,24 @@ class NewEvents implements NewRecords {
   }
 }
 
+class NewAnswer implements NewRecords {
+  readonly key: Uint8Array | undefined
+  readonly headers: AnswerHeaders
+  readonly values: Uint8Array[]
+  readonly entry: KeyEntry | undefined
+  readonly done: (error: Error | undefined) => void
+
+  constructor(entry: KeyEntry | undefined, value: Uint8Array, headers: AnswerHeaders, done: NewAnswer['done']) {
+    this.key = entry?.keyBytes
+    this.headers = headers
+    this.values = [value]
+    this.entry = entry
+    this.done = done
+  }
+}
+
+/** What an answer in flight counts as, beside its value. */
+const ANSWER_OVERHEAD_BYTES = 256
 const NO_HEADERS: EventHeaders = {}
 /** Each event of a command repeats its headers. Beyond this many numbers in all, a control record lists the overtaken messages. */
 const OVERTAKES_INLINE_MAX = 256
@@ -73,6 +91,8 @@ export class PartitionStore {
   epoch = 0
   /** How far the shard has read the inbox. */
   inboxEnd = 0
+  /** The size of the answers that are appended but not durable yet. */
+  answerBytesInFlight = 0
   readonly entries: EntryTable
   #guard: Guard | undefined
   readonly #type: EntityType
@@ -124,8 +144,9 @@ export class PartitionStore {
     this.#writers = taken
     for (const partition of [answers, events, states]) taken.push(await partition.take())
     const [answersEnds, eventsEnds, statesEnds] = await Promise.all([answers.ends(), events.ends(), states.ends()])
+    const batchMax = this.#type.log.spansProcesses ? FORWARDED_BATCH_MAX : undefined
     const turnWriter = (partition: LogPartition, writer: SoleWriter, end: number): TurnWriter =>
-      new TurnWriter(partition, writer, end, (error) => this.#fail(error))
+      new TurnWriter(partition, writer, end, (error) => this.#fail(error), batchMax)
     this.#answers = turnWriter(answers, taken[0], answersEnds.next)
     this.#events = turnWriter(events, taken[1], eventsEnds.next)
     this.#states = turnWriter(states, taken[2], statesEnds.next)
@@ -259,7 +280,7 @@ export class PartitionStore {
 
   /** Lists the key's messages without an event in the headers of a command's `count` records, or in a control record before them. */
   #overtake(entry: KeyEntry, headers: EventHeaders | undefined, count: number): EventHeaders | undefined {
-    const overtakes = [...entry.eventless!]
+    const overtakes = typeof entry.eventless === 'number' ? [entry.eventless] : [...entry.eventless!]
     entry.eventless = undefined
     for (const call of overtakes) this.#overtaken.add(call)
     // Only the start of a resent handler sees the earlier state, and these handlers must not overlap. So their answers go first.
@@ -331,19 +352,24 @@ export class PartitionStore {
     done: (error: Error | undefined) => void,
   ): void {
     if (this.#type.log.spansProcesses) headers.dedups = true
-    this.#answers.append({ key: entry?.keyBytes, headers, values: [value] }, (outcome) => {
-      if (typeof outcome === 'number') {
-        const { settings } = this.#type
-        entry?.deleteEventless(headers.call)
-        if (this.#overtaken.size > 0) this.#overtaken.delete(headers.call!)
-        if (entry?.memory !== undefined && noteAnswer(entry.memory, headers, value, settings, Date.now()))
-          entry.isChanged = true
-        this.#answersEnd = this.#answers.offsetOf(outcome) + 1
-        this.#trimmer.answers.add(entry?.keyBytes, value, this.#answersEnd)
-        this.#maybeMoveCheckpoint()
-      }
-      done(errorOf(outcome))
-    })
+    this.answerBytesInFlight += value.length + ANSWER_OVERHEAD_BYTES
+    this.#answers.append(new NewAnswer(entry, value, headers, done), this.#onAnswerAppended)
+  }
+
+  readonly #onAnswerAppended = (outcome: number | Error, { entry, headers, values, done }: NewAnswer): void => {
+    const value = values[0]
+    this.answerBytesInFlight -= value.length + ANSWER_OVERHEAD_BYTES
+    if (typeof outcome === 'number') {
+      const { settings } = this.#type
+      entry?.deleteEventless(headers.call)
+      if (this.#overtaken.size > 0) this.#overtaken.delete(headers.call!)
+      if (entry?.memory !== undefined && noteAnswer(entry.memory, headers, value, settings, Date.now()))
+        entry.isChanged = true
+      this.#answersEnd = this.#answers.offsetOf(outcome) + 1
+      this.#trimmer.answers.add(entry?.keyBytes, value, this.#answersEnd)
+      this.#maybeMoveCheckpoint()
+    }
+    done(errorOf(outcome))
   }
 
   /** Notes that the shard has read this inbox record. If a checkpoint is now due, it starts when the next answer is appended. */

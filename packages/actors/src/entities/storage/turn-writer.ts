@@ -8,6 +8,8 @@ export type OnAppended<Records = NewRecords> = (outcome: number | Error, records
 
 /** This many appends are sent before the turn ends, so that the disk can start working. */
 const BATCH_MAX = 256
+/** Across processes, each batch also costs messages and wakes more threads. On three nodes, batches of 1,024 overlap too little. */
+export const FORWARDED_BATCH_MAX = 512
 
 /**
  * Batches the appends of one turn, so that they share one promise. Callbacks run in append order, and together for each acknowledgement.
@@ -18,6 +20,7 @@ export class TurnWriter {
   readonly #writer: SoleWriter
   readonly #offsets: OwnOffsets
   readonly #onFailure: (error: Error) => void
+  readonly #batchMax: number
   #records: NewRecords[] = []
   #callbacks: OnAppended[] = []
   #sequenceNext: number
@@ -28,11 +31,18 @@ export class TurnWriter {
   #gated = 0
 
   /** `offsetEnd`: the end of the partition after `writer` acquired it. `onFailure` is called once, before any append's callback gets the error. */
-  constructor(partition: LogPartition, writer: SoleWriter, offsetEnd: number, onFailure: (error: Error) => void) {
+  constructor(
+    partition: LogPartition,
+    writer: SoleWriter,
+    offsetEnd: number,
+    onFailure: (error: Error) => void,
+    batchMax = BATCH_MAX,
+  ) {
     this.#writer = writer
     this.#offsets = new OwnOffsets(partition, writer, offsetEnd)
     this.#sequenceNext = writer.sequenceFirst
     this.#onFailure = onFailure
+    this.#batchMax = batchMax
   }
 
   /** `sequence` must have been passed to an append's callback. */
@@ -44,7 +54,7 @@ export class TurnWriter {
     if (this.#records.length === 0) queueMicrotask(this.#send)
     this.#records.push(records)
     this.#callbacks.push(done as OnAppended)
-    if (this.#records.length >= BATCH_MAX) this.#send()
+    if (this.#records.length >= this.#batchMax) this.#send()
   }
 
   /** Later appends reach the log only after `gate` resolves, and fail if it rejects. */

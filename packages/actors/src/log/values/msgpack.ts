@@ -179,7 +179,11 @@ addExtension({
 export function unpack(bytes: Uint8Array): unknown {
   unpackNatively()
   try {
-    return packr.unpack(bytes)
+    // Binary values get the class of their source.
+    const copy = bytes.constructor === Uint8Array ? small : bytes.constructor === Buffer ? smallBuffer : undefined
+    if (copy === undefined || bytes.length >= copy.length) return packr.unpack(bytes)
+    copy.set(bytes)
+    return packr.unpack(copy, bytes.length)
   } catch {
     return unpackMaps(bytes)
   }
@@ -190,6 +194,7 @@ const sources = new WeakMap<Region, Uint8Array>()
 
 /** A buffer for small values. msgpackr uses its key cache and its fast path for short strings only in the first 180 bytes of a source. */
 const small = new Uint8Array(180)
+const smallBuffer = Buffer.from(small.buffer)
 
 /** Like `unpack`, for a range of a region. */
 export function unpackIn(region: Region, at: number, length: number): unknown {
