@@ -83,6 +83,12 @@ describe('npm run bench', () => {
     for (const { ratio } of figures) expect(ratio).toBeGreaterThan(0)
   })
 
+  it('compares warm threads with plain files, in a table for the page', { tags: 'deep' }, async () => {
+    const { stdout, stderr } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'warm-threads')
+    expect(JSON.parse(stdout).figures[0].ratio).toBeGreaterThan(0)
+    expect(stderr).toMatch(/^\| ten warm threads, no sync \| [\d,]+ \| [\d,]+ \| [\d.]+ \(/m)
+  })
+
   it('prints a profile of each thread with --profile', async () => {
     const { stdout } = await bench('--profile', 'os-100', '--scale', '0.002')
     expect(stdout).toMatch(/walrus-writer-0: [\d.]+ s\n/)

@@ -10,6 +10,7 @@ import { diskBytes } from './disk-bytes.js'
 import { entities, entitiesRestart, remindersRestart } from './entities.js'
 import { entitiesCluster } from './entities-cluster.js'
 import { eventLoop } from './event-loop.js'
+import { firstJobs } from './first-jobs.js'
 import { heap } from './heap.js'
 import { disk727, os100, os727 } from './ingest.js'
 import { jobs } from './jobs.js'
@@ -28,7 +29,9 @@ import { scheduling } from './scheduling.js'
 import { security } from './security.js'
 import { segmentFiles } from './segment-files.js'
 import { shared } from './shared.js'
+import { sharedAppend } from './shared-append.js'
 import { sharedPeers } from './shared-peers.js'
+import { slowSyncs } from './slow-syncs.js'
 import { small } from './small.js'
 import { start } from './start.js'
 import { store } from './store.js'
@@ -36,6 +39,7 @@ import { topicAppendCluster, topicAppendHost } from './topic-append.js'
 import { topics } from './topics.js'
 import { transformCluster, transformHost } from './transform.js'
 import { waitingCluster, waitingHost } from './waiting.js'
+import { warmThreads } from './warm-threads.js'
 
 /** All cases, in run order. */
 export const CASES: readonly Case[] = [
@@ -62,11 +66,15 @@ export const CASES: readonly Case[] = [
   waitingHost,
   shared,
   sharedPeers,
+  sharedAppend,
   jobs,
   queueShared,
   queueAlone,
   queueBacklog,
   queueFailures,
+  firstJobs,
+  slowSyncs,
+  warmThreads,
   cluster,
   topicAppendCluster,
   waitingCluster,

@@ -14,7 +14,12 @@ export const QUEUES = { 'walrus-queue': 'Walrus', 'bullmq-ids': 'BullMQ', 'bette
 export type QueueName = keyof typeof QUEUES
 export const QUEUE_NAMES = Object.keys(QUEUES) as QueueName[]
 
-type RoundSettings = TeamSettings & Pick<Settings, 'rounds' | 'scale'>
+interface RoundSettings extends TeamSettings, Pick<Settings, 'rounds' | 'scale'> {
+  /** Overrides `warmUpRoundsOf`. */
+  warmUpRounds?: number
+  /** Called after each turn, in which the team finished at least `jobs`. */
+  checkTurn?(team: string, jobs: number, callers: number): void
+}
 
 export interface QueueRun {
   processes: number
@@ -35,13 +40,15 @@ export async function measureTeams(
   callers: number,
 ): Promise<Record<string, Turn[]>> {
   const turns = Object.fromEntries(teams.map(({ name }) => [name, [] as Turn[]]))
-  const warmUpRounds = warmUpRoundsOf(callers)
+  const warmUpRounds = settings.warmUpRounds ?? warmUpRoundsOf(callers)
   for (let round = 0; round < warmUpRounds + settings.rounds; round++) {
     const isWarmUp = round < warmUpRounds
     const label = isWarmUp ? 'warm-up' : `round ${round - warmUpRounds + 1}/${settings.rounds}`
     for (let step = 0; step < teams.length; step++) {
       const team = teams[(round + step) % teams.length]
-      const turn = await team.turn(callers, isWarmUp ? TURN_MS : scaled(settings, TURN_MS, TURN_MS_MIN))
+      const ms = isWarmUp ? TURN_MS : scaled(settings, TURN_MS, TURN_MS_MIN)
+      const turn = await team.turn(callers, ms)
+      settings.checkTurn?.(team.name, (turn.jobsPerSecond * ms) / 1000, callers)
       if (!isWarmUp) turns[team.name].push(turn)
       settings.progress(`${name}/${callers} ${label}: ${team.name} ${formatNumber(turn.jobsPerSecond)}`)
     }

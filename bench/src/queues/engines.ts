@@ -24,6 +24,19 @@ async function walrus({ directory, packages }: QueuePlace): Promise<Queue> {
   }
 }
 
+/** No queue, but its ceiling: a job is only appended, and counts as handled once it is acknowledged. */
+async function walrusAppend({ directory, packages }: QueuePlace): Promise<Queue> {
+  const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
+  const topic = await (await Walrus.open(directory, { shared: true })).topic<Job>('jobs', { codec: 'json' })
+  let acknowledged: (job: Job) => void
+  return {
+    add: (job) => topic.append(job).then(() => acknowledged(job)),
+    work(handle) {
+      acknowledged = handle
+    },
+  }
+}
+
 async function walrusQueue({ directory, packages }: QueuePlace, processes: number): Promise<Queue> {
   const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
   const log = await Walrus.open(directory, { shared: processes > 1 })
@@ -162,6 +175,7 @@ async function bullmqWithIds({ port, packages }: QueuePlace): Promise<Queue> {
 
 export const ENGINES = {
   walrus,
+  'walrus-append': walrusAppend,
   'walrus-queue': walrusQueue,
   'better-sqlite3': (place: QueuePlace) => sqlite(place, plainTable),
   'better-sqlite3-ids': (place: QueuePlace) => sqlite(place, tableWithIds),

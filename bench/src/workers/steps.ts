@@ -18,8 +18,12 @@ process.on('exit', () => {
 })
 
 /** Resolves once `file`, in this folder, has called `answerSteps`. */
-export async function startSteps<Known extends Steps>(file: string, words: string[]): Promise<StepProcess<Known>> {
-  const child = fork(new URL(file, import.meta.url), words, { execArgv: [] })
+export async function startSteps<Known extends Steps>(
+  file: string,
+  words: string[],
+  environment?: Record<string, string>,
+): Promise<StepProcess<Known>> {
+  const child = fork(new URL(file, import.meta.url), words, { execArgv: [], env: { ...process.env, ...environment } })
   const exited = once(child, 'exit')
   running.add(child)
   child.on('exit', () => running.delete(child))
