@@ -192,6 +192,19 @@ test('a sender that was ahead of its writer wakes it early again once the writer
   expect(sendSome(62 + 6 + 2, true)).toEqual([63, 6, 1, 1])
 })
 
+test('a sender that never polls reuses the acknowledgement slots of settled batches', () => {
+  const { open, setWriterAsleep } = fixture()
+  const { producer, drain } = open()
+  const sent = Array.from({ length: 3000 }, (_, index) => ({ value: Buffer.from(`record ${index}`) }))
+  const batches = sent.flatMap(({ value }) => {
+    setWriterAsleep(true)
+    expect(send(producer, value)).toBe(true)
+    return drain()
+  })
+  expect(batches).toHaveLength(sent.length)
+  expectRecords(batches, sent)
+})
+
 test('a producer that returns to partition 0 after its topic has grown awaits its record there', () => {
   const { client, setWriterAsleep } = fixture()
   setWriterAsleep(false)

@@ -83,15 +83,15 @@ export class BatchesInFlight {
     Atomics.store(this.#memory.words, this.#at + LANE_PUBLISHED_AT, this.published)
   }
 
-  /** Whether one more batch could be published. */
-  hasSlot(): boolean {
-    if (this.#sequence.isBlocked) {
-      this.collect()
-      if (this.#sequence.isBlocked) return false
-    }
-    if (((this.published - this.#settledSeen) | 0) <= this.slotMask) return true
-    this.collect()
-    return ((this.published - this.#settledSeen) | 0) <= this.slotMask
+  /** Whether one more batch could be published, going by the outcomes collected so far. */
+  get hasSlot(): boolean {
+    return !this.#sequence.isBlocked && ((this.published - this.#settledSeen) | 0) <= this.slotMask
+  }
+
+  /** Like `hasSlot`, but collects the outcomes if necessary. */
+  findSlot(): boolean {
+    if (!this.hasSlot) this.collect()
+    return this.hasSlot
   }
 
   /** Whether this batch is not yet known to be settled. */

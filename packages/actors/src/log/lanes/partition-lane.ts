@@ -60,6 +60,8 @@ const IN_OTHER_MEMORY = Number.POSITIVE_INFINITY
 export const FULL = -1
 export const TOO_LARGE = -2
 export const CLOSED = -3
+/** No acknowledgement slot is known to be free. */
+const NO_SLOT = -4
 
 /** The producer that sends on a lane. */
 export interface LaneProducer {
@@ -217,11 +219,22 @@ export class PartitionLane {
    * check `fitsTimestamp` first.
    */
   reserve(bytes: number): number {
+    if (this.#batchAt >= 0 && this.next + bytes <= this.limit) return this.next
+    const at = this.#makeRoom(bytes)
+    if (at !== NO_SLOT) return at
+    return this.#inFlight.findSlot() ? this.#makeRoom(bytes) : FULL
+  }
+
+  /**
+   * Extends the open batch, or publishes it and opens the next. Returns what `reserve` does, or `NO_SLOT`. Rare outcomes only return a
+   * value: a call or a property access that is first reached in optimized code makes V8 compile the whole function again.
+   */
+  #makeRoom(bytes: number): number {
     if (this.#batchAt >= 0) {
-      if (this.next + bytes <= this.limit) return this.next
+      const { next } = this
       this.#writer.extend(this.#batchAt)
       this.limit = Math.min(this.#writer.limit, this.#batchAt + this.#batchBytes)
-      if (this.next + bytes <= this.limit) return this.next
+      if (next + bytes <= this.limit) return next
       const isWriterBehind = this.#writer.hasBacklog
       this.publish()
       this.#isWriterBehind = isWriterBehind
@@ -229,7 +242,7 @@ export class PartitionLane {
     const needed = BATCH_HEADER_BYTES + bytes
     if (!this.#memory.isOpen || this.hasWriterFailed) return CLOSED
     if (needed > this.#writer.entryBytesMax) return TOO_LARGE
-    if (!this.#inFlight.hasSlot()) return FULL
+    if (!this.#inFlight.hasSlot) return NO_SLOT
     const at = this.#writer.claim(needed)
     if (at < 0) return FULL
     this.#batchAt = at
@@ -319,7 +332,7 @@ export class PartitionLane {
     const { length } = value
     const size = recordBytes(length, 0, 0)
     if (length === 0 || length > STAGED_VALUE_BYTES_MAX) return this.addPlain(value)
-    if (this.next + size > this.limit && !(mayOpen && this.reserve(size) >= 0)) return false
+    if (this.next + size > this.limit && !(mayOpen && this.#makeRoom(size) >= 0)) return false
     if (!this.#acceptsPlain) return false
     if (stagingLane === this && this.next + size > this.#stagedFrom + STAGED.length) this.#unstage()
     if (stagingLane !== this) {
@@ -473,7 +486,7 @@ export class PartitionLane {
    */
   sendLarge(values: readonly (Uint8Array | null)[], common: CommonFields, length: number): boolean {
     this.publish()
-    if (!this.#inFlight.hasSlot()) return false
+    if (!this.#inFlight.findSlot()) return false
     const at = this.#writer.claim(BATCH_HEADER_BYTES)
     if (at < 0) return false
     const batchAt = this.#large.take(length)
@@ -505,7 +518,7 @@ export class PartitionLane {
     const length = BATCH_HEADER_BYTES + records.length
     const isLarge = length > this.#writer.entryBytesMax
     const entryBytes = isLarge ? BATCH_HEADER_BYTES : length
-    const at = this.#inFlight.hasSlot() ? this.#writer.claim(entryBytes) : -1
+    const at = this.#inFlight.findSlot() ? this.#writer.claim(entryBytes) : -1
     const batchAt = isLarge && at >= 0 ? this.#large.take(length) : at
     if (batchAt < 0) return false
     const hasOwnMemory = isLarge && batchAt === OWN_MEMORY
@@ -534,7 +547,7 @@ export class PartitionLane {
   /** Whether a batch that is too large for the lane could be sent now. Call it before encoding the batch. */
   canSendLarge(): boolean {
     this.publish()
-    return this.#inFlight.hasSlot() && this.#writer.freeBytes() >= 2 * BATCH_HEADER_BYTES && this.#large.hasRoom()
+    return this.#inFlight.findSlot() && this.#writer.freeBytes() >= 2 * BATCH_HEADER_BYTES && this.#large.hasRoom()
   }
 
   #close(region: Region, at: number, end: number, recordCount: number): void {
@@ -575,7 +588,7 @@ export class PartitionLane {
   /** Whether a waiting sender should be woken. That requires a quarter of the lane and one acknowledgement slot to be free. */
   hasRoom(): boolean {
     return (
-      this.#writer.freeBytes() >= this.#writer.entryBytesMax / 2 && this.#inFlight.hasSlot() && this.#large.hasRoom()
+      this.#writer.freeBytes() >= this.#writer.entryBytesMax / 2 && this.#inFlight.findSlot() && this.#large.hasRoom()
     )
   }
 
