@@ -1,5 +1,5 @@
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
-import { queueMicrotask } from '../../runtime/timers.js'
+import { asMicrotask } from '../../runtime/microtask.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 
 /** A producer's open batches, one per lane. */
@@ -22,18 +22,21 @@ export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
   if (lane.isIdleCheckDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
   else if (!batches.isCloseDue) {
     batches.isCloseDue = true
-    if (due.push(batches) === 1) queueMicrotask(closeAllDue)
+    if (due.push(batches) === 1) closeAllSoon()
   }
 }
 
 /** This thread's producers that have a batch to close. */
 const due: OpenBatches[] = []
 
+const closeAllSoon = asMicrotask(closeAllDue)
+
 /** Publishes the batches of all producers together, so that they share one write and one sync. */
 function closeAllDue(): void {
   holdRings()
   try {
-    for (const batches of due.splice(0)) batches.closeDue()
+    const closing = due.splice(0)
+    for (let index = 0; index < closing.length; index++) closing[index].closeDue()
   } finally {
     releaseRings()
   }

@@ -155,7 +155,8 @@ export class ProducerLanes {
 
   /** Whether an append is waiting for its acknowledgement, in a published or an open batch. */
   get hasPending(): boolean {
-    for (const lane of this.records.lanes) if (lane?.hasPending) return true
+    const { lanes } = this.records
+    for (let index = 0; index < lanes.length; index++) if (lanes[index]?.hasPending) return true
     return false
   }
 
@@ -177,7 +178,8 @@ export class ProducerLanes {
 
   /** Delivers the outcomes that the writers have published. */
   collect(): void {
-    for (const lane of this.records.lanes) lane?.collect()
+    const { lanes } = this.records
+    for (let index = 0; index < lanes.length; index++) lanes[index]?.collect()
   }
 
   /** Closes the lanes that have no unsettled records. */

@@ -157,7 +157,8 @@ export class RecordWriter implements OpenBatches {
 
   /** Closes the open batches and publishes them to the segment writers. */
   closeAll(): void {
-    for (const lane of this.lanes) lane?.publish()
+    const { lanes } = this
+    for (let index = 0; index < lanes.length; index++) lanes[index]?.publish()
   }
 
   /** Adds bytes without a key, headers or timestamp. Returns false if they need the general path. */

@@ -50,7 +50,7 @@ export function maybeHold(action: () => void): boolean {
 export function releaseRings(): void {
   const bells = held ?? []
   held = undefined
-  for (const { words, at } of bells) ring(words, at)
+  for (let index = 0; index < bells.length; index++) ring(bells[index].words, bells[index].at)
   while (heldActions.length > 0) heldActions.pop()!()
 }
 
