@@ -11,4 +11,9 @@ export const HOME_RULES = [
     '«!isReplaced(this.home)»',
     'true',
   ]),
+  foundIn('@core/storage/home-file-system')('differs from its neighbours', 'large inode numbers are compared exactly', [
+    '@core/storage/home-file-system',
+    '«!SHORT_ID.test(id)»',
+    'false',
+  ]),
 ]

@@ -158,10 +158,10 @@ const isBeingRemoved = (file: string): boolean =>
   fs.existsSync(path.dirname(file)) &&
   fs.readdirSync(path.dirname(file)).includes(path.basename(file))
 
-/** Differs once the path leads to another file. `undefined` if it leads to none. */
-export function fileIdOf(file: string): string | undefined {
+/** Differs once the path leads to another file. `undefined` if it leads to none. Without `bigint`, numbers above 2^53 are rounded. */
+export function fileIdOf(file: string, bigint = true): string | undefined {
   try {
-    const { dev, ino } = fs.statSync(file, { bigint: true })
+    const { dev, ino } = fs.statSync(file, { bigint })
     return `${dev}:${ino}`
   } catch {
     return undefined
