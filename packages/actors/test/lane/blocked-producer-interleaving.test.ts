@@ -89,6 +89,22 @@ it('a producer that blocks first on one lane and then on another is woken both t
   })
 })
 
+it('a producer that is rung early is woken again when its lane has advanced', () => {
+  const { words, explored } = memory()
+  const ringEarly = (): void => {
+    ringLaneProducer(words, CLIENT, OWN_LANE)
+    release(words, OWN_LANE, 1)()
+  }
+  explore({
+    sides: [
+      { name: 'producer', run: block(words, OWN_LANE, 1) },
+      { name: 'writer', run: ringEarly },
+    ],
+    words: [explored],
+    atEnd: () => expect(words[BELL]).toBe(DOORBELL_AWAKE),
+  })
+})
+
 it('a producer that is blocked on one lane is not woken when another lane has space', () => {
   const { words, explored } = memory()
   const ends = () =>

@@ -30,7 +30,7 @@ type Calls = WriterCalls & StateCalls
 
 /** The most partitions and lanes that a story uses. Snapshots skip the shared memory beyond them. */
 const PARTITIONS_USED = 8
-const LANES_USED = 32
+export const LANES_USED = 32
 /** A wait that takes more rounds than this is treated as a deadlock. */
 const ROUNDS_MAX = 10_000
 
@@ -99,6 +99,11 @@ export class ThreadsByTurns {
   turn(side: Side): boolean {
     if (this.#running.includes(side)) return false
     return this.#as(side, () => (side === 'writer' ? this.#writer.turn() : this.#sync.turn()))
+  }
+
+  /** Runs the writer's own loop, with its spins and sleeps. The caller must replace `Atomics.wait`, and throw from it to end the loop. */
+  runWriter(): void {
+    this.#as('writer', () => this.#writer.run())
   }
 
   /** See `WriterLoop.sleepMsMax`. */

@@ -15,6 +15,7 @@ import { readOver } from '../../../core/test/support/read-over.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { replace } from '../support/replace.js'
 import { Sender, type SentBatch } from './sender.js'
+import { SleepingClient } from './sleeping-client.js'
 import { StoryStore } from './story-store.js'
 import { ThreadsByTurns, type TurnsOptions } from './threads-by-turns.js'
 
@@ -132,6 +133,7 @@ class WriterStory {
   #isClosing = false
   #threads!: ThreadsByTurns
   #client!: LogClient
+  #sleeper!: SleepingClient
   /** The planned failure, which occurs after `calls` more disk calls. */
   #plannedFailure: { calls: number; end: End | 'threads died' } | undefined
 
@@ -158,6 +160,7 @@ class WriterStory {
     const client = claimClient(memory)
     openClient(memory, client)
     this.#client = new LogClient(memory, client, {} as ControlCalls)
+    this.#sleeper = new SleepingClient(memory.words, client)
     this.#store.begin(memory)
     this.#threads = new ThreadsByTurns(memory, this.disk, this.#options)
     for (const partition of this.#partitions) this.#open(partition)
@@ -270,9 +273,10 @@ class WriterStory {
 
   #turn(side: 'writer' | 'sync'): void {
     this.disk.meanwhile = { calls: 0, action: () => this.#between(side) }
-    this.#threads.turn(side)
+    this.#sleeper.sleepDuring(() => this.#threads.turn(side))
     this.disk.meanwhile = undefined
     if (this.disk.isDead) this.#recover()
+    else this.#sleeper.requireRung()
   }
 
   /** Runs before each disk call of one side. It may kill the threads or inject a concurrent action. */

@@ -31,7 +31,8 @@ export class OnePartition {
   /** The lane of an anonymous producer, which the writer visits first. */
   readonly #first: PartitionLane
 
-  constructor(durability: Durability = 'disk') {
+  /** With `scale`, a segment is that many times larger. */
+  constructor(durability: Durability = 'disk', scale = 1) {
     this.disk.makeDirectory(DIRECTORY)
     const memory = SharedMemory.allocate(2 * 1024 * 1024)
     const number = claimClient(memory)
@@ -49,8 +50,8 @@ export class OnePartition {
       topic: 't',
       partition: 0,
       directory: DIRECTORY,
-      segmentBytes: 4096,
-      segmentEntries: 100,
+      segmentBytes: 4096 * scale,
+      segmentEntries: 100 * scale,
       durability,
       recovery: 'strict',
       producers: { since: 0, epochs: new Map() },

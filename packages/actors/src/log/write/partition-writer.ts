@@ -35,6 +35,7 @@ import { SharedPartition } from '../common/shared-partition.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { maySkip, OWN_MEMORY } from '../lanes/record-lane.js'
 import type { WriterLane } from '../lanes/writer-lane.js'
+import { EarlyRing } from './early-ring.js'
 import { noteProducer, type OpenedInPartition, type PartitionAssignment } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionFiles } from './partition-files.js'
@@ -80,6 +81,9 @@ export class PartitionWriter {
   /** The lanes read in this pass are the first `#touchedCount` entries. The array is never emptied, as that would free its memory. */
   readonly #touched: (WriterLane | undefined)[] = []
   #touchedCount = 0
+  /** The first lane of the last pass, until the writer's next sync. Only its thread is rung early: further rings would delay the watermark. */
+  #laneWaiting: number | undefined
+  readonly #earlyRing: EarlyRing
   #idlePeriod = { offsetFirst: 0, endMs: 0 }
 
   constructor(context: PartitionWriterContext, assignment: PartitionAssignment) {
@@ -94,6 +98,7 @@ export class PartitionWriter {
     })
     this.#region = context.memory.arena
     this.#staged = new StagedWrite(this.#region)
+    this.#earlyRing = new EarlyRing(context.memory.words)
     this.#level = localLevel(assignment)
     this.#wal = new PartitionWal(context.wal, this, this.#files)
     this.#progress = new PartitionProgress(context, this.slot, this.shared, this.#files, this.#wal)
@@ -309,6 +314,7 @@ export class PartitionWriter {
   }
 
   #releaseTouched(): void {
+    this.#laneWaiting = this.#touched[0]?.lane
     for (let index = 0; index < this.#touchedCount; index++) {
       this.#touched[index]!.release()
       // A stale entry must not keep a closed lane alive.
@@ -340,9 +346,12 @@ export class PartitionWriter {
         this.#failures.reportSyncFailed(error)
         return
       }
+      if (this.#laneWaiting !== undefined) this.#earlyRing.maybeRing(this.#laneWaiting)
+      this.#laneWaiting = undefined
     }
     this.setWatermark()
     this.#context.watermarks.flush()
+    this.#earlyRing.noteResult()
     this.acknowledge()
   }
 

@@ -42,15 +42,13 @@ import { emptySnapshot, LaneTable, openLanes } from '../lanes/lane-table.js'
 import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { finishMove, WriterLane } from '../lanes/writer-lane.js'
+import { HitRate } from './hit-rate.js'
 import type { NewSyncThread, OpenedInPartition, PartitionAssignment, StateCalls, WriterCalls } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionList } from './partition-list.js'
 import { PartitionWriter } from './partition-writer.js'
 import { ReadyBits } from './ready-bits.js'
 import { type WalThresholds, WriterWal } from './writer-wal.js'
-
-/** After this many spins in vain, only one in this many is tried. Callers that reach the writer through another thread usually come too late. */
-const SPIN_MISSES_MAX = 16
 
 export interface WriterLoopOptions {
   memory: SharedMemory
@@ -166,14 +164,15 @@ export class WriterLoop {
   /** Returns after the host has sent `stop` and all accepted batches are settled. */
   run(): void {
     const hasWork = (): boolean => this.#ready.hasAny || this.#hasControl()
-    let misses = 0
+    // A spin misses callers that have much to do between appends, or that reach the writer through another thread.
+    const spins = new HitRate()
     for (;;) {
       if (this.turn()) continue
       if (this.isStopping) break
-      if (this.#hasSynced && !this.#isRelayed) {
-        const isSpinWorthwhile = misses < SPIN_MISSES_MAX || misses % SPIN_MISSES_MAX === 0
-        misses = isSpinWorthwhile && spinForWork(hasWork) ? 0 : misses + 1
-        if (misses === 0) continue
+      if (this.#hasSynced && !this.#isRelayed && spins.shouldTry()) {
+        const isHit = spinForWork(hasWork)
+        spins.note(isHit)
+        if (isHit) continue
       }
       this.#hasSynced = false
       sleepUntilRung(this.#memory.words, this.#at + WRITER_DOORBELL_AT, hasWork, this.sleepMsMax)
