@@ -83,7 +83,7 @@ export class PartitionWriter {
   #touchedCount = 0
   /** The first lane of the last pass, until the writer's next sync. Only its thread is rung early: further rings would delay the watermark. */
   #laneWaiting: number | undefined
-  readonly #earlyRing: EarlyRing
+  readonly #earlyRing: EarlyRing | undefined
   #idlePeriod = { offsetFirst: 0, endMs: 0 }
 
   constructor(context: PartitionWriterContext, assignment: PartitionAssignment) {
@@ -98,7 +98,7 @@ export class PartitionWriter {
     })
     this.#region = context.memory.arena
     this.#staged = new StagedWrite(this.#region)
-    this.#earlyRing = new EarlyRing(context.memory.words)
+    this.#earlyRing = assignment.isRelayed ? undefined : new EarlyRing(context.memory.words)
     this.#level = localLevel(assignment)
     this.#wal = new PartitionWal(context.wal, this, this.#files)
     this.#progress = new PartitionProgress(context, this.slot, this.shared, this.#files, this.#wal)
@@ -346,12 +346,12 @@ export class PartitionWriter {
         this.#failures.reportSyncFailed(error)
         return
       }
-      if (this.#laneWaiting !== undefined) this.#earlyRing.maybeRing(this.#laneWaiting)
+      if (this.#laneWaiting !== undefined) this.#earlyRing?.maybeRing(this.#laneWaiting)
       this.#laneWaiting = undefined
     }
     this.setWatermark()
     this.#context.watermarks.flush()
-    this.#earlyRing.noteResult()
+    this.#earlyRing?.noteResult()
     this.acknowledge()
   }
 
