@@ -62,7 +62,7 @@ export class RevisionStory {
   readonly #started = new Map<string, number>()
   /** By offset, except for occurrences. A record `isExcused` if a request may have ended its job. */
   readonly #added = new Map<number, Addition>()
-  /** Retries take the notice from a job. */
+  /** After a retry, a notice that a fault has lost is not delivered again. */
   readonly #retried = new Set<number>()
   readonly #finished = new Set<number>()
   readonly #retries: boolean
@@ -260,8 +260,8 @@ export class RevisionStory {
 
   async #remove(id: string): Promise<void> {
     const losses = this.#losses
-    const job = await this.#insist({ op: 'remove', id, job: null })
-    if (job === null) return
+    const job = await this.#insist({ op: 'find', id })
+    if (job < 0) return
     await this.#insist({ op: 'remove', id, job })
     const left = await this.#insist({ op: 'get', id })
     assert(left?.job !== job || losses < this.#losses, `job ${job} is still there`)
@@ -331,7 +331,8 @@ export class RevisionStory {
       const { seen: before, nowMs } = await this.#insist({ op: 'status' })
       const countedMs = nowMs!
       for (const { job } of this.#stored.values()) if (job < before) this.#retried.add(job)
-      await this.#insist({ op: 'retryAll', before, countedMs, limit: 100, after: null })
+      while ((await this.#insist({ op: 'retryAll', before, countedMs, limit: 100, after: null })) === 'again')
+        this.#count('(held retry)')
     } else if (dice < 0.95) await this.#reader.handle({ ...TARGET, op: 'counts' }, world.clock.dateMs())
     else if (this.#faults > 0 && random() < 0.5) world.crash()
     else if (this.#faults > 0) {
@@ -369,7 +370,8 @@ export class RevisionStory {
     assert.deepEqual((await settled({ op: 'counts' })).counts.slice(0, 3), [0, 0, 0], 'all jobs finish')
     this.#checkAdded()
     for (const [text, { job, isDone, calls }] of this.#stored) {
-      const mayBeUnheard = this.#retried.has(job) || (isDone && this.#extra === 'full disk')
+      const mayBeUnheard =
+        this.#extra === 'full disk' ? isDone || this.#retried.has(job) : this.#hadFaults && this.#retried.has(job)
       assert(calls > 0 || mayBeUnheard, `no hook has heard of '${text}'`)
       assert(calls <= 1 || this.#hadFaults, `${calls} hooks have heard of '${text}'`)
     }

@@ -13,8 +13,55 @@ const occurrence = (time: number): Added => ({ id: `tick@${time}`, overlap: 'ski
 
 async function retryAll(world: Script): Promise<number> {
   const { seen: before, nowMs } = await world.ask({ op: 'status' })
-  return (await world.ask({ op: 'retryAll', before, countedMs: nowMs!, limit: 100, after: null })).count
+  for (;;) {
+    const page = await world.ask({ op: 'retryAll', before, countedMs: nowMs!, limit: 100, after: null })
+    if (page !== 'again') return page.count
+  }
 }
+
+describe.for(['retry', 'retryAll'] as const)('%s of a job that onFailed has yet to hear of', (op) => {
+  const hooks = ON_FAILED
+
+  async function failUnheard(): Promise<{ world: Script; retry: () => Promise<unknown> }> {
+    const world = new Script()
+    await world.take({ worker: 2, parallel: 0, hooks })
+    await world.finish(jobsOf(1), 'failed', ERROR)
+    const { job, timeMs } = (await world.get('job 0'))!
+    const page = { before: world.log.end(), countedMs: timeMs + 1, limit: 100, after: null }
+    const request = op === 'retry' ? { op, id: 'job 0', job, timeMs, mayWait: true } : { op, ...page }
+    return { world, retry: () => world.send(request) }
+  }
+
+  test.for(['service', 'successor'])('waits in a %s until a worker has the notice', async (who) => {
+    const { world, retry } = await failUnheard()
+    if (who === 'successor') world.crash()
+    expect(await world.clock.run(retry())).toBe('again')
+    const retried = retry()
+    expect(await world.get('job 0')).toMatchObject({ state: 'failed' })
+    const { notices } = (await world.clock.run(world.poll({ worker: 2, parallel: 0, hooks })))!
+    expect(notices).toMatchObject([{ state: 'failed', note: ERROR }])
+    expect(await world.clock.run(retried, 20)).toEqual(op === 'retry' || { count: 1, after: 1 })
+    expect(await world.get('job 0')).toMatchObject({ state: 'waiting' })
+  })
+
+  test('waits only a few seconds once the worker has gone', async () => {
+    const { world, retry } = await failUnheard()
+    await world.ask({ op: 'leave', worker: 2, isCrash: false })
+    const untilMs = world.clock.nowMs() + 7 * TICK_MS
+    while ((await world.clock.run(retry())) === 'again') expect(world.clock.nowMs()).toBeLessThan(untilMs)
+    expect(await world.get('job 0')).toMatchObject({ state: 'waiting' })
+  })
+})
+
+test('the jobs that an outcome pushes beyond keepMax expire in its entry', async () => {
+  const world = new Script()
+  await world.configure({ keepMax: 1 })
+  await world.finish(jobsOf(1, 'old'), 'done', null)
+  const old = (await world.get('old 0'))!.job
+  await world.finish(jobsOf(1, 'new'), 'done', null)
+  await world.clock.pass(TICK_MS)
+  expect(world.log.entries.at(-1)!.entry).toMatchObject({ rows: [expect.anything()], removed: [old] })
+})
 
 test.for(['service', 'successor'])('for a %s, a retried occurrence is unfinished again', async (who) => {
   const world = new Script()
@@ -45,7 +92,7 @@ test('remove cancels a running job that is replaced between its two requests', a
   const world = new Script()
   const job = world.add({ id: 'a' })
   await world.take()
-  expect(await world.ask({ op: 'remove', id: 'a', job: null })).toBe(job)
+  expect(await world.ask({ op: 'find', id: 'a' })).toBe(job)
   const next = world.add({ id: 'a', replace: true })
   await world.ask({ op: 'remove', id: 'a', job })
   expect((await world.clock.run(world.poll({ running: [job] })))!.cancelled).toEqual([job])

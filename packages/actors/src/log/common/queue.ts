@@ -263,23 +263,28 @@ export interface QueueCalls {
   forget: [{ caller: number }, null]
   /** Spares the jobs whose numbers are above `job`, so that a late repeat cancels no replacement. 0.7.0 ignores that. */
   cancel: [{ id: string; job?: number | undefined }, boolean]
-  /** `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. */
-  retry: [{ id: string; job: number; timeMs: number }, boolean]
+  /**
+   * `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. With `mayWait`, it waits a limited time until a worker has
+   * the job's notice, and otherwise answers `'again'`.
+   */
+  retry: [{ id: string; job: number; timeMs: number; mayWait?: boolean | undefined }, boolean | 'again']
   /**
    * Retries the jobs beyond `after` that had failed at a status with this `seen` and `nowMs`, and looks at no more than `limit`. The answer's `after`
-   * is null at the end. 0.7.0 lacks it.
+   * is null at the end. It waits like `retry`. 0.7.0 lacks it.
    */
   retryAll: [
     FailureFilter & { before: number; countedMs: number; limit: number; after: number | null },
-    { count: number; after: number | null },
+    { count: number; after: number | null } | 'again',
   ]
   /** Groups up to `limit` failed jobs beyond `after`. 0.7.0 lacks it. */
   failures: [
     { tenant?: string | undefined; limit: number; after: number | null },
     { groups: FailureGroup[]; after: number | null },
   ]
-  /** Answers the number of the job with this id, and removes it if that is `job`. So a repeat removes no later job. 0.7.0 lacks it. */
-  remove: [{ id: string; job: number | null }, number | null]
+  /** The number of the job with this id, or -1. A change that names it spares a later job, however late it is repeated. 0.7.0 lacks it. */
+  find: [{ id: string }, number]
+  /** Removes the job with this id if its number is `job`. Answers whether any job had the id. 0.7.0 lacks it. */
+  remove: [{ id: string; job: number }, boolean]
   /** Records the feature that `replace`, `remove`, `overlap` and `keepFailedMax` need. The host does that, and no service starts. 0.7.0 lacks it. */
   useRevisions: [object, null]
   counts: [object, SentCounts]

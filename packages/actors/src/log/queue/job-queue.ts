@@ -61,7 +61,7 @@ import {
   type WorkOptions,
 } from './queue-options.js'
 import { QueueWorker } from './queue-worker.js'
-import { isSelected } from './service/error-groups.js'
+import { isSelected, maybeMerge } from './service/error-groups.js'
 import { jobHeaderOf, headersOf as storedHeadersOf } from './service/queue-format.js'
 import { ID_LENGTH_MAX } from './service/queue-requests.js'
 
@@ -313,7 +313,7 @@ export class JobQueue<In = unknown, Out = unknown> {
     checkId(id)
     // Only a job that has taken the id since the last look makes it try again.
     for (let tried: number | undefined | null = null; ; ) {
-      const job = await this.#numberOf(id, options).catch((error) => {
+      const job = await this.#change({ op: 'find', id }, options).catch((error) => {
         if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
         return undefined
       })
@@ -321,11 +321,6 @@ export class JobQueue<In = unknown, Out = unknown> {
       if (await this.#change({ op: 'cancel', id, job }, options)) return true
       tried = job
     }
-  }
-
-  /** Resolves to -1 if no job has the id. A change that names the number spares a later job, however late it is repeated. 0.7.0 lacks the request. */
-  async #numberOf(id: string, options: CallOptions | undefined): Promise<number> {
-    return (await this.#change({ op: 'remove', id, job: null }, options)) ?? -1
   }
 
   /**
@@ -337,19 +332,30 @@ export class JobQueue<In = unknown, Out = unknown> {
     checkId(id)
     this.#service.client.requireWritable('changing a queue')
     await unlessAborted(signalOf(options), this.#service.useRevisions())
-    const job = await this.#numberOf(id, options)
+    const job = await this.#change({ op: 'find', id }, options)
     // Another caller may have removed it since.
-    return job >= 0 && (await this.#change({ op: 'remove', id, job }, options)) !== null
+    return job >= 0 && this.#change({ op: 'remove', id, job }, options)
   }
 
-  /** Gives a failed or cancelled job all its attempts again. Resolves to false for any other. */
+  /** Gives a failed or cancelled job all its attempts again, once a running worker's `onFailed` has been called for it. Resolves to false for any other. */
   async retry(id: string, options?: CallOptions): Promise<boolean> {
     const sent = await this.#change({ op: 'get', id: checkId(id) }, options)
     if (sent?.state !== 'failed' && sent?.state !== 'cancelled') return false
-    return this.#change({ op: 'retry', id, job: sent.job, timeMs: sent.timeMs }, options)
+    return this.#retry({ op: 'retry', id, job: sent.job, timeMs: sent.timeMs, mayWait: true }, options)
   }
 
-  /** Gives the jobs that have failed before the call all their attempts again, the oldest first. Resolves to their number. */
+  /** Repeats the request for as long as it waits for `onFailed`. */
+  async #retry<Op extends 'retry' | 'retryAll'>(
+    operation: QueueOperation<Op> & { op: Op },
+    options: CallOptions | undefined,
+  ): Promise<Exclude<QueueAnswer<Op>, 'again'>> {
+    for (;;) {
+      const answer = await this.#change<Op>({ ...operation }, options)
+      if (answer !== 'again') return answer as Exclude<QueueAnswer<Op>, 'again'>
+    }
+  }
+
+  /** Like `retry` for the jobs that have failed before the call, the oldest first. Resolves to their number. */
   async retryAll(options: JobsOptions = {}): Promise<number> {
     const { signal, ...filter } = checkJobsOptions(options)
     const { seen, nowMs = Date.now() } = await this.#change({ op: 'status' }, { signal })
@@ -373,7 +379,7 @@ export class JobQueue<In = unknown, Out = unknown> {
         limit: PAGE_JOBS,
         after,
       }
-      const page: QueueAnswer<'retryAll'> = await this.#change<'retryAll'>(request, options)
+      const page = await this.#retry<'retryAll'>(request, options)
       total += page.count
       after = page.after
     } while (after !== null)
@@ -399,12 +405,8 @@ export class JobQueue<In = unknown, Out = unknown> {
         { signal },
       )
       for (const part of page.groups) {
-        const known = groups.get(part.group)
-        if (known !== undefined) {
-          known.count += part.count
-          known.firstMs = Math.min(known.firstMs, part.firstMs)
-          known.lastMs = Math.max(known.lastMs, part.lastMs)
-        } else if (groups.size < FAILURE_GROUPS_MAX) groups.set(part.group, part)
+        if (maybeMerge(groups, part)) continue
+        if (groups.size < FAILURE_GROUPS_MAX) groups.set(part.group, part)
         else others += part.count
       }
       after = page.after

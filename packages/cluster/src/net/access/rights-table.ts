@@ -53,6 +53,7 @@ export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
   clock: 'describe',
   areNew: 'produce',
   cancel: 'produce',
+  find: 'produce',
   remove: 'produce',
   useRevisions: 'produce',
   take: 'consume',

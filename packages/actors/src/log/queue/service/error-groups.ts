@@ -1,6 +1,6 @@
 // Which errors of jobs are alike, and which a filter selects. Pure.
 
-import type { FailureFilter, JobNote } from '../../common/queue.js'
+import type { FailureFilter, FailureGroup, JobNote } from '../../common/queue.js'
 
 const GROUP_LENGTH_MAX = 200
 /** Precedes a status of HTTP or SMTP. */
@@ -24,4 +24,14 @@ export function groupOf(error: string): string {
 export function isSelected(note: JobNote, { error, group }: FailureFilter): boolean {
   if (error != null && !(Array.isArray(note) && note[0].includes(error))) return false
   return group == null || groupOf(errorOf(note)) === group
+}
+
+/** Adds the part to its group. Returns false if there is no such group yet. */
+export function maybeMerge(groups: Map<string, FailureGroup>, part: FailureGroup): boolean {
+  const known = groups.get(part.group)
+  if (known === undefined) return false
+  known.count += part.count
+  known.firstMs = Math.min(known.firstMs, part.firstMs)
+  known.lastMs = Math.max(known.lastMs, part.lastMs)
+  return true
 }

@@ -1,7 +1,7 @@
-// Groups and retries failed jobs, a page at a time, so that neither stalls the queue.
+// Groups and selects failed jobs, a page at a time, so that the queue does not stall.
 
 import type { FailureGroup, QueueAnswer, QueueOperation } from '../../common/queue.js'
-import { errorOf, groupOf, isSelected } from './error-groups.js'
+import { errorOf, groupOf, isSelected, maybeMerge } from './error-groups.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
 import type { QueueStore } from './queue-store.js'
@@ -24,23 +24,19 @@ export async function groupFailures(
   for (const [index, note] of (await lookup.notesOf(table, page)).entries()) {
     const [error, timeMs] = [errorOf(note), table.double(page[index], TIME_MS)]
     const group = groupOf(error)
-    const known = groups.get(group) ?? { group, count: 0, firstMs: timeMs, lastMs: timeMs, error, id: null }
-    if (known.count++ === 0) {
-      groups.set(group, known)
-      known.id = (await lookup.recordsOf(table, [page[index]]))[0]?.[0] ?? null
-    }
-    known.firstMs = Math.min(known.firstMs, timeMs)
-    known.lastMs = Math.max(known.lastMs, timeMs)
+    const part: FailureGroup = { group, count: 1, firstMs: timeMs, lastMs: timeMs, error, id: null }
+    if (maybeMerge(groups, part)) continue
+    part.id = (await lookup.recordsOf(table, [page[index]]))[0]?.[0] ?? null
+    groups.set(group, part)
   }
   return { groups: [...groups.values()], after: endOf(table, page) }
 }
 
-/** Call it only within a turn. If it rejects, it has changed nothing. */
-export async function retryFailures(
+/** The jobs that the request is to retry, and its answer's `after`. Call it only within a turn. */
+export async function retryablePage(
   { state, lookup, isFull }: QueueStore,
   request: QueueOperation<'retryAll'>,
-  nowMs: number,
-): Promise<QueueAnswer<'retryAll'>> {
+): Promise<{ slots: number[]; after: number | null }> {
   const { table, changes } = state
   const { before, countedMs, error, group } = request
   // The entry with its error shows when a job has failed, whatever the clock says. But a copy of the job moves that error, and a full index holds
@@ -57,6 +53,5 @@ export async function retryFailures(
     const notes = await lookup.notesOf(table, slots)
     slots = slots.filter((_, at) => isSelected(notes[at], request))
   }
-  for (const slot of slots) state.retry(slot, nowMs)
-  return { count: slots.length, after: endOf(table, page) }
+  return { slots, after: endOf(table, page) }
 }

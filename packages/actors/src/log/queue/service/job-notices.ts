@@ -5,6 +5,8 @@ import { HOOKED, hookOf, type QueueState } from './queue-state.js'
 const NEVER = Number.POSITIVE_INFINITY
 /** For how long jobs still get notices after the last worker with the hook has gone, so that a restart loses none. */
 export const HOOK_GRACE_MS = 60_000
+/** For how long retries still wait for that worker, which after a failover has yet to call. */
+const RETURN_MS = 5000
 /** A notice that is not confirmed by then never arrived, or its worker is blocked. */
 export const CONFIRM_MS = 2 * HOOK_MS_MAX
 /** The limit on a worker's notices, so that an outage does not flood what its hook calls. The others wait in the log. */
@@ -41,6 +43,7 @@ export class JobNotices {
   readonly #held = new Map<number, { all: number; taken: number }>()
   /** In the order of `HOOKED`: until when jobs get notices. */
   readonly #wantedMs: number[]
+  #mayDeliver = true
 
   constructor(store: { readonly state: QueueState }, nowMs: number) {
     this.#store = store
@@ -55,8 +58,9 @@ export class JobNotices {
   }
 
   /** Call in each turn, with the hooks that the workers have. */
-  advance(hooks: number, nowMs: number): void {
+  advance(hooks: number, mayDeliver: boolean, nowMs: number): void {
     const { state } = this.#store
+    this.#mayDeliver = mayDeliver
     for (let index = 0; index < HOOKED.length && state.hooks !== 0; index++) {
       const hook = hookOf(HOOKED[index])
       if (hooks & hook) continue
@@ -69,6 +73,14 @@ export class JobNotices {
       // The clock has been set back.
       else hold.untilMs = nowMs + CONFIRM_MS
     }
+  }
+
+  /** Whether the job has failed, and a worker is yet to be given its notice. A retry would drop that. */
+  isAwaited(job: number, nowMs: number): boolean {
+    const { table, notices } = this.#store.state
+    const isWanted = this.#wantedMs[HOOKED.indexOf(FAILED)] - nowMs > HOOK_GRACE_MS - RETURN_MS
+    if (!isWanted || !this.#mayDeliver || !notices[FAILED].has(job)) return false
+    return this.#holds.get(job)?.finishedMs !== table.double(table.slotOf(job), TIME_MS)
   }
 
   /** Call when a worker's report is refused. Its confirmations wait behind that, so they are not overdue. */
@@ -140,7 +152,7 @@ export class JobNotices {
     return jobs
   }
 
-  /** The hook has ended. It counts whoever holds the notice by now. */
+  /** The hook has ended. Any worker may confirm, even if another holds the notice by now. */
   confirm([job, finishedMs]: Notice): void {
     const { state } = this.#store
     const slot = state.table.slotOf(job)

@@ -3,12 +3,12 @@ import { readOnlyError } from '../../common/errors.js'
 import type { QueueRequest, SentStatus } from '../../common/queue.js'
 import { groupFailures } from './failed-jobs.js'
 import { JobLookup } from './job-lookup.js'
-import { DELAYED, DONE, FAILED, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
+import { DELAYED, DONE, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
 import { headersOf, newJobOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
 import { QueueReplay } from './queue-replay.js'
 import { checkQueueRequest } from './queue-requests.js'
-import { SETTINGS_DEFAULT } from './queue-state.js'
+import { SETTINGS_DEFAULT, yieldsId } from './queue-state.js'
 import { QueueViews } from './queue-views.js'
 import { SlotIndex } from './slot-index.js'
 
@@ -70,7 +70,7 @@ export class QueueReader {
 
   /** Decides about the records that no entry covers, as `QueueState.admit` will. Without a service, they stay undecided for any time. */
   async #dropDuplicates({ table, head }: QueueReplay, nowMs: number): Promise<void> {
-    const { keepMs, keepFailedMs } = { ...SETTINGS_DEFAULT, ...head.settings }
+    const settings = { ...SETTINGS_DEFAULT, ...head.settings }
     const isUndecided = (slot: number): boolean =>
       table.stateOf(slot) !== FREE && table.double(slot, NUMBER) >= head.seen
     const undecided: number[] = []
@@ -84,13 +84,10 @@ export class QueueReader {
     for (const [job, schedule] of table.schedules)
       if (job < head.seen && table.slotOf(job) >= 0 && table.stateOf(table.slotOf(job)) < DONE) occurring.add(schedule)
     const yields = async (known: number, slot: number): Promise<boolean> => {
-      const hasFailed = table.stateOf(known) === FAILED
       const [record] = await this.#lookup.recordsOf(table, [slot])
       if (record === null) return false
       const job = newJobOf(table.double(slot, NUMBER), record, headersOf(record[2]))
-      const expiryMs = table.double(known, TIME_MS) + (hasFailed ? keepFailedMs : keepMs)
-      if (table.stateOf(known) >= DONE && expiryMs <= Math.min(job.timestampMs, nowMs)) return true
-      return job.isRedriven ? table.yieldsToLetter(known, job) : job.replaces === true
+      return yieldsId(table, settings, known, job, nowMs)
     }
     for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {
       const job = table.double(slot, NUMBER)

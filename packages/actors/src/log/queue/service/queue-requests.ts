@@ -126,7 +126,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   result: { id: isId, caller: isCount },
   forget: { caller: isCount },
   cancel: { id: isId, job: isOptional(Number.isInteger) },
-  retry: { id: isId, job: isCount, timeMs: Number.isFinite },
+  retry: { id: isId, job: isCount, timeMs: Number.isFinite, mayWait: isOptional(isBoolean) },
   retryAll: {
     error: isOptional(isErrorText),
     group: isOptional(isErrorText),
@@ -136,7 +136,8 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     ...PAGE,
   },
   failures: { tenant: isOptional(isId), ...PAGE },
-  remove: { id: isId, job: (value) => value === null || isCount(value) },
+  find: { id: isId },
+  remove: { id: isId, job: isCount },
   useRevisions: {},
   counts: {},
   status: {},

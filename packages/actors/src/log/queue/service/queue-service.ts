@@ -14,7 +14,7 @@ import {
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { pack } from '../../values/msgpack.js'
-import { groupFailures, retryFailures } from './failed-jobs.js'
+import { groupFailures, retryablePage } from './failed-jobs.js'
 import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
 import { QueueClearing } from './queue-clearing.js'
 import { noteBytes } from './queue-format.js'
@@ -22,11 +22,8 @@ import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
 import { noRoomError, QueueWarnings } from './queue-warnings.js'
 import { type Call, QueueWorkers, type Take } from './queue-workers.js'
+import { ResultWaits, WAIT_TICKS } from './result-waits.js'
 
-/** A `result`, and the end of a clear, wait for at most this many checks. */
-const RESULT_TICKS = 5
-/** How many checks the caller of such a `result` has to ask again. */
-const RENEWAL_TICKS = 2
 /** The limit on the unanswered requests that are not a worker's. Waits for results have a lower one, so that they leave room for the others. */
 const CALLS_MAX = 110_000
 const WAITS_MAX = 100_000
@@ -63,10 +60,9 @@ export class QueueService {
   /** What the next turn applies, in order. */
   #inbox: (Call | ((nowMs: number) => void))[] = []
   #verdicts: Call<'areNew'>[] = []
-  /** The calls of `result` that wait, by job. Under -1, the job may not be indexed yet. */
-  readonly #awaited = new Map<number, Call<'result'>[]>()
-  /** By job: how many of its waits have timed out, and are yet to be renewed. Meanwhile no job expires, or they could miss their results. */
-  readonly #renewing = new Map<number, number>()
+  readonly #waits = new ResultWaits()
+  /** The retries that wait until `onFailed` has been called for this job. */
+  #retries: [job: number, call: Call<'retry'> | Call<'retryAll'>][] = []
   /** The last requests of clears. They wait a few checks for the space to be freed, because a command closes the log afterwards. */
   readonly #clears: (Call<'clear'> | Call<'clearCounted'>)[] = []
   #log: QueueLog | undefined
@@ -77,7 +73,6 @@ export class QueueService {
   #isTurnDue = true
   #tickTimer: Timer | undefined
   #pollTimer: Timer | undefined
-  #ticks = 0
   #clearTicks = 0
   #isGranting = true
   #refusal: Error | undefined
@@ -125,7 +120,7 @@ export class QueueService {
   }
 
   get #mayExpire(): boolean {
-    return !this.#store.room.isExhausted && this.#renewing.size === 0
+    return !this.#store.room.isExhausted && !this.#waits.isRenewing
   }
 
   #inTurn(action: (nowMs: number) => void): void {
@@ -199,12 +194,15 @@ export class QueueService {
       const answering = isPromise(applied) ? await applied : applied
       if (answering !== undefined) answers.push([item as Call, answering])
     }
+    // Otherwise the jobs that the outcomes push beyond a bound would need an entry of their own. Other answers may be about those jobs.
+    if (this.#mayExpire && answers.length > 0 && answers.every(isReport)) state.expireOlder(nowMs)
     if (store.cleaner.isDue) await store.cleaner.clean()
     if (this.#mayGrant) workers.grant(nowMs)
     // A delivery takes room like a start, but frees a hidden job.
     workers.deliverNotices(this.#isGranting && (room.allowsStarts || (state.hasHidden && !room.isExhausted)), nowMs)
+    if (this.#retries.length > 0) this.#resumeRetries(nowMs)
     const takes = workers.takeAnswered()
-    const finished = this.#awaited.size === 0 ? [] : this.#takeFinished()
+    const finished = this.#waits.takeFinished(state)
     const offered = takes.find(this.#isOffered)
     const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
     // Without room, the only changes are duplicates and returned jobs, which a successor would find too.
@@ -236,6 +234,15 @@ export class QueueService {
     if (this.#clears.length > 0 && !store.cleaner.isFreeing) this.#endClears()
     this.#setTimers(nowMs)
     this.#warnings.check(store, nowMs)
+  }
+
+  #resumeRetries(nowMs: number): void {
+    this.#retries = this.#retries.filter(([job, call]) => {
+      if (this.#workers.notices.isAwaited(job, nowMs)) return true
+      this.#inbox.push(call)
+      this.#isTurnDue = true
+      return false
+    })
   }
 
   /** Notices that cannot be read are delivered again later. */
@@ -394,12 +401,13 @@ export class QueueService {
         state.configure(request.settings)
         break
       case 'forget':
-        this.#endResults(request.caller)
+        this.#waits.end(request.caller)
         break
       case 'get':
       case 'result':
       case 'cancel':
       case 'retry':
+      case 'find':
       case 'remove':
         return this.#applyToJob(call as Call<typeof request.op>, nowMs)
       case 'settings':
@@ -413,10 +421,7 @@ export class QueueService {
       case 'failures':
         return () => groupFailures(state.table, this.#store.lookup, request)
       case 'retryAll':
-        return retryFailures(this.#store, request, nowMs).then(
-          (answer) => () => answer,
-          (error) => this.#reject(call, error),
-        )
+        return this.#retryAll(call as Call<'retryAll'>, nowMs)
       case 'clear':
         return this.#onCleared(call as Call<'clear'>, this.#clearing.clear(request))
       case 'clearCounted':
@@ -425,30 +430,32 @@ export class QueueService {
     return () => null
   }
 
-  #applyToJob(call: Call<'get' | 'result' | 'cancel' | 'retry' | 'remove'>, nowMs: number): Answering | undefined {
+  #applyToJob(
+    call: Call<'get' | 'result' | 'find' | 'cancel' | 'retry' | 'remove'>,
+    nowMs: number,
+  ): Answering | undefined {
     const { request } = call
     const { state, isFull } = this.#store
     const { table } = state
     const idHash = hashOfId(request.id)
     const slot = state.find(idHash)
     const job = slot < 0 ? -1 : table.double(slot, NUMBER)
-    if (request.op === 'result') this.#noteRenewed(job)
-    if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE)) {
-      const waiting = call as Call<'result'>
-      return void (this.#awaited.get(job)?.push(waiting) ?? this.#awaited.set(job, [waiting]))
-    }
+    if (request.op === 'result') this.#waits.noteAsked(job)
+    if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE))
+      return void this.#waits.add(job, call as Call<'result'>)
     if (slot < 0 && isFull) return this.#reject(call, unindexedError(this.#target.topic))
     if (request.op === 'get' || request.op === 'result')
       return (views) => views.job(table.slotOf(job), request.op === 'get')
+    if (request.op === 'find') return () => job
     if (request.op === 'remove') {
       // The job may have been replaced since it was named.
       const earlier = state.findSuperseded(idHash)
-      if (earlier >= 0 && table.double(earlier, NUMBER) <= (request.job ?? -1)) this.#cancel(earlier, nowMs)
+      if (earlier >= 0 && table.double(earlier, NUMBER) <= request.job) this.#cancel(earlier, nowMs)
       if (job === request.job) {
         if (table.stateOf(slot) === RUNNING) this.#cancel(slot, nowMs)
         state.retire(slot)
       }
-      return () => (slot < 0 ? null : job)
+      return () => slot >= 0
     }
     if (request.op === 'cancel') {
       const isMeant = (one: number): boolean => one >= 0 && table.double(one, NUMBER) <= (request.job ?? NEVER)
@@ -460,8 +467,27 @@ export class QueueService {
     if (slot < 0) return () => false
     const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
     // Otherwise an earlier copy of this request has revived the job, or another caller.
-    if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) state.retry(slot, nowMs)
+    if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) {
+      if (request.mayWait && this.#workers.notices.isAwaited(job, nowMs))
+        return void this.#retries.push([job, call as Call<'retry'>])
+      state.retry(slot, nowMs)
+    }
     return () => job === request.job
+  }
+
+  /** A failure concerns only this call, because nothing has been retried by then. */
+  async #retryAll(call: Call<'retryAll'>, nowMs: number): Promise<Answering | undefined> {
+    const { state } = this.#store
+    try {
+      const { slots, after } = await retryablePage(this.#store, call.request)
+      const jobs = slots.map((slot) => state.table.double(slot, NUMBER))
+      const awaited = jobs.findLast((job) => this.#workers.notices.isAwaited(job, nowMs))
+      if (awaited !== undefined) return void this.#retries.push([awaited, call])
+      for (const slot of slots) state.retry(slot, nowMs)
+      return () => ({ count: slots.length, after })
+    } catch (error) {
+      return this.#reject(call, error)
+    }
   }
 
   #cancel(slot: number, nowMs: number): boolean {
@@ -488,42 +514,6 @@ export class QueueService {
 
   #reject(call: Call, error: unknown): undefined {
     if (this.#open.delete(call as OpenCall)) (call as OpenCall).reject(error)
-  }
-
-  /** Removes and returns the waits for the jobs that this turn has finished or removed. A replaced job passes its waits on. */
-  #takeFinished(): [job: number, calls: Call<'result'>[]][] {
-    const { state } = this.#store
-    const { table, changes } = state
-    const finished: [number, Call<'result'>[]][] = []
-    for (const job of [...changes.jobs.keys(), ...changes.removed]) {
-      const calls = this.#awaited.get(job)
-      if (calls === undefined) continue
-      let slot = table.slotOf(job)
-      if (slot < 0 || table.hasLostId(slot)) slot = state.find(hashOfId(calls[0].request.id))
-      const current = slot < 0 ? -1 : table.double(slot, NUMBER)
-      const isOver = slot < 0 || table.stateOf(slot) >= DONE
-      if (isOver || current !== job) this.#awaited.delete(job)
-      if (isOver) finished.push([current, calls])
-      else if (current !== job) this.#awaited.set(current, calls.concat(this.#awaited.get(current) ?? []))
-    }
-    return finished
-  }
-
-  /** Ends the waits of one caller, or of all. */
-  #endResults(caller?: number): void {
-    const isEnded = ({ request }: Call<'result'>): boolean => caller === undefined || request.caller === caller
-    for (const [job, calls] of this.#awaited) {
-      const kept = calls.filter((call) => !isEnded(call))
-      for (const call of calls) if (isEnded(call)) call.resolve('again')
-      if (kept.length === 0) this.#awaited.delete(job)
-      else this.#awaited.set(job, kept)
-    }
-  }
-
-  #noteRenewed(job: number): void {
-    const count = this.#renewing.get(job) ?? 0
-    if (count > 1) this.#renewing.set(job, count - 1)
-    else this.#renewing.delete(job)
   }
 
   #counts(): SentCounts {
@@ -553,8 +543,8 @@ export class QueueService {
     const { state, room, lookup } = this.#store
     this.#dueAlarm.set(Math.min(state.dueMs(nowMs), this.#workers.notices.dueMs))
     this.#expiryAlarm.set(this.#mayExpire ? state.expiryMs : Number.POSITIVE_INFINITY)
-    const waits = this.#awaited.size + this.#renewing.size + this.#clears.length
-    const isWaiting = waits > 0 || (room.isShort && this.#workers.size > 0)
+    const waits = this.#retries.length + this.#clears.length
+    const isWaiting = waits > 0 || !this.#waits.isEmpty || (room.isShort && this.#workers.size > 0)
     if (tickMs !== undefined && (isWaiting || lookup.hasCache || this.#workers.needsTicks))
       this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
     if (pollMs !== undefined && this.#workers.size > 0)
@@ -568,12 +558,9 @@ export class QueueService {
     this.#store.room.isRefillDue = true
     this.#isTurnDue ||= this.#store.room.isShort
     if (this.#clears.length === 0) this.#clearTicks = 0
-    else if (++this.#clearTicks >= RESULT_TICKS) this.#endClears()
-    this.#ticks = (this.#ticks + 1) % RESULT_TICKS
-    if (this.#ticks === RENEWAL_TICKS) this.#renewing.clear()
-    if (this.#ticks !== 0) return
-    for (const [job, calls] of this.#awaited) this.#renewing.set(job, calls.length)
-    this.#endResults()
+    else if (++this.#clearTicks >= WAIT_TICKS) this.#endClears()
+    this.#waits.tick()
+    for (const [, call] of this.#retries.splice(0)) call.resolve('again')
   }
 
   readonly #endAllPolls = (): void => {
@@ -593,6 +580,8 @@ export class QueueService {
     await this.ended
   }
 }
+
+const isReport = ([{ request }]: [Call, Answering]): boolean => request.op === 'report'
 
 const rechecking = (clock: DueClock, recheckMs: number): DueClock => ({
   dateMs: () => clock.dateMs(),

@@ -58,6 +58,15 @@ export const SETTINGS_DEFAULT: QueueSettings = {
   isPaused: false,
 }
 
+const expiryMsOf = (table: JobTable, { keepMs, keepFailedMs }: QueueSettings, slot: number): number =>
+  table.double(slot, TIME_MS) + (table.stateOf(slot) === FAILED ? keepFailedMs : keepMs)
+
+/** Whether the job in the slot gives its id to the new one. The service may not have run when it was due to expire. */
+export function yieldsId(table: JobTable, settings: QueueSettings, slot: number, job: NewJob, nowMs: number): boolean {
+  const isOver = table.stateOf(slot) >= DONE && expiryMsOf(table, settings, slot) <= Math.min(job.timestampMs, nowMs)
+  return isOver || job.replaces === true || (job.isRedriven && table.yieldsToLetter(slot, job))
+}
+
 /** What the next entry must store. Jobs are named by their numbers. */
 export class Changes {
   /** The jobs with a new state, and their new notes. */
@@ -105,7 +114,6 @@ export class QueueState {
   hasDroppedNotice = false
   readonly #ids: SlotIndex
   readonly #superseded: SlotIndex
-  #supersededCount = 0
   /** By the id of a schedule: how many of its jobs are unfinished. Only retries make that more than one. */
   readonly #occurrences = new Map<string, number>()
   readonly #ready: ReadyJobs
@@ -147,7 +155,7 @@ export class QueueState {
     // Two jobs have one id only if a damaged entry was skipped. The later one takes it if it replaces the earlier, or that has finished.
     for (const slot of slots) {
       if (table.hasLostId(slot)) {
-        if (table.stateOf(slot) === RUNNING) this.#addSuperseded(slot)
+        if (table.stateOf(slot) === RUNNING) this.#superseded.add(slot)
         continue
       }
       for (let word = 0; word < idHash.length; word++) idHash[word] = table.int(slot, ID_HASH + word)
@@ -207,7 +215,7 @@ export class QueueState {
     const known = this.find(job.idHash)
     if (known >= 0 && job.isRedriven) this.#maybeFailEarly(known, job, nowMs)
     const overlaps = job.schedule !== undefined && this.#occurrences.has(job.schedule)
-    if (overlaps || (known >= 0 && !this.#yields(known, job, nowMs))) {
+    if (overlaps || (known >= 0 && !yieldsId(table, this.settings, known, job, nowMs))) {
       this.changes.duplicates.push(job.number)
       return -1
     }
@@ -223,13 +231,6 @@ export class QueueState {
     this.#ids.add(slot)
     this.#enter(slot, false)
     return slot
-  }
-
-  /** Whether the job gives its id to the new one. The service may not have run when it was due to expire. */
-  #yields(slot: number, job: NewJob, nowMs: number): boolean {
-    const state = this.table.stateOf(slot)
-    const isOver = state >= DONE && this.#expiryMs(slot) <= Math.min(job.timestampMs, nowMs)
-    return isOver || job.replaces === true || (job.isRedriven && this.table.yieldsToLetter(slot, job))
   }
 
   /** Makes the delayed jobs ready that are due by then. That needs no entry, because a replay does the same. */
@@ -253,7 +254,7 @@ export class QueueState {
 
   /** Whether a superseded job with the same id still runs. */
   #isBehind(slot: number): boolean {
-    return this.#supersededCount > 0 && this.findSuperseded(this.table.idHashOf(slot)) >= 0
+    return this.#superseded.size > 0 && this.findSuperseded(this.table.idHashOf(slot)) >= 0
   }
 
   #enter(slot: number, isFirst: boolean): void {
@@ -345,13 +346,8 @@ export class QueueState {
     lease[4] ??= 0
     lease[5] ??= false
     lease[6] = true
-    this.#addSuperseded(slot)
-    this.store(slot)
-  }
-
-  #addSuperseded(slot: number): void {
     this.#superseded.add(slot)
-    this.#supersededCount++
+    this.store(slot)
   }
 
   /** Lets the job start that has taken this one's id. */
@@ -360,7 +356,6 @@ export class QueueState {
     const isBehind = next >= 0 && this.table.stateOf(next) < RUNNING
     if (isBehind) this.#exit(next, false)
     this.#superseded.delete(slot)
-    this.#supersededCount--
     if (isBehind) this.#enter(next, false)
     this.changes.freedIds.add(this.table.int(slot, ID_HASH))
   }
@@ -407,20 +402,28 @@ export class QueueState {
   /** Makes delayed jobs ready, and removes expired ones, if an entry can be written. */
   advance(nowMs: number, mayExpire: boolean): void {
     this.#readyDue(nowMs)
-    if (mayExpire) this.#expire(nowMs)
+    if (mayExpire) this.#expire(nowMs, false)
     // Otherwise a clock that was set back would stop the queue until it has caught up.
     if (nowMs >= this.startedMs) return
     this.startedMs = nowMs
     this.#restartRate()
   }
 
-  #expire(nowMs: number): void {
+  /** Like the expiry in `advance`, but a job that has changed in this turn stays until the next, so that its result is delivered. */
+  expireOlder(nowMs: number): void {
+    this.#expire(nowMs, true)
+  }
+
+  #expire(nowMs: number, sparesChanged: boolean): void {
     for (const state of FINISHED)
       for (let left = EXPIRED_MAX; left > 0 && this.#nextExpiryMs(state) <= nowMs; left--) {
         const { first } = this.#finished[state]
-        if (state === FAILED && this.#expiryMs(first) > nowMs) this.droppedBy = this.#exceededBound(state)
+        if (sparesChanged && this.changes.jobs.has(this.table.double(first, NUMBER))) break
+        if (state === FAILED && expiryMsOf(this.table, this.settings, first) > nowMs)
+          this.droppedBy = this.#exceededBound(state)
         this.retire(first)
       }
+    if (sparesChanged) return
     for (const state of HOOKED)
       for (let left = EXPIRED_MAX; left > 0 && this.#hasSurplusHidden(state); left--) {
         this.hasDroppedNotice ||= state === FAILED && (this.hooks & ON_FAILED) !== 0
@@ -436,14 +439,10 @@ export class QueueState {
     return this.#hidden[state].count > ((this.hooks & hookOf(state)) === 0 ? 0 : HIDDEN_MAX)
   }
 
-  #expiryMs(slot: number): number {
-    const { keepMs, keepFailedMs } = this.settings
-    return this.table.double(slot, TIME_MS) + (this.table.stateOf(slot) === FAILED ? keepFailedMs : keepMs)
-  }
-
   #nextExpiryMs(state: number): number {
     if (this.counts[state] === 0) return NEVER
-    return this.#exceededBound(state) === undefined ? this.#expiryMs(this.#finished[state].first) : 0
+    if (this.#exceededBound(state) !== undefined) return 0
+    return expiryMsOf(this.table, this.settings, this.#finished[state].first)
   }
 
   #exceededBound(state: number): keyof QueueSettings | undefined {

@@ -424,7 +424,7 @@ export class QueueWorkers {
   deliverNotices(mayDeliver: boolean, nowMs: number): void {
     let hooks = 0
     for (const worker of this.#workers.values()) hooks |= worker.hooks
-    this.notices.advance(hooks, nowMs)
+    this.notices.advance(hooks, mayDeliver, nowMs)
     if (hooks === 0 || !mayDeliver) return
     for (const worker of this.#workers.values()) {
       const { take } = worker

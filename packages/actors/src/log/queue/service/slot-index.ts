@@ -12,6 +12,10 @@ export class SlotIndex {
     this.#hashOf = hashOf
   }
 
+  get size(): number {
+    return this.#size
+  }
+
   /** Returns the first slot that `matches` the key, or -1. */
   find<Key>(hash: number, key: Key, matches: (slot: number, key: Key) => boolean): number {
     const buckets = this.#buckets
