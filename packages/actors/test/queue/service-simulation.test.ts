@@ -9,6 +9,7 @@ const EFFECTS = [
   '(copy)',
   '(trim)',
   '(offer)',
+  '(early answer)',
   '(suspect)',
   '(full index)',
   '(lost job)',

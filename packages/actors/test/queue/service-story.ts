@@ -16,6 +16,7 @@ import {
   type TakeReply,
   TIMED_OUT,
 } from '#actors/log/common/queue.js'
+import { LoneAdds } from '#actors/log/queue/lone-adds.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
@@ -38,6 +39,7 @@ const oneOf = <Item>(random: Random, items: readonly Item[]): Item => items[belo
 
 export class ServiceStory implements Stage {
   readonly world: ServiceWorld
+  readonly width: number
   readonly #random: Random
   readonly #mode: Mode
   readonly #counts: TortureCounts
@@ -70,6 +72,8 @@ export class ServiceStory implements Stage {
   constructor(seed: number, mode: Mode, counts: TortureCounts, trace?: Trace) {
     const random = randomOf(-seed)
     this.#random = random
+    // Entries are paced only while the workers have slots to spare.
+    this.width = seed % 3 === 0 ? 10 : 1
     this.#mode = mode
     this.#counts = counts
     this.#trace = trace
@@ -81,7 +85,7 @@ export class ServiceStory implements Stage {
     const isGone = (worker: number): boolean => this.#seesDeaths && this.#workers[worker].isOver
     const pollMs = this.#seesDeaths ? undefined : 20_000
     const world = new ServiceWorld(
-      { sooner: (amount) => amount / divisor, jobsMax: this.#jobsMax, pollMs, isGone },
+      { sooner: (amount) => amount / divisor, jobsMax: this.#jobsMax, pollMs, isGone, isPaced: true },
       seed,
     )
     const [slowMs, readBytes] = [oneOf(random, [2, 30]), oneOf(random, [1, 1000, NO_LIMIT])]
@@ -218,10 +222,13 @@ export class ServiceStory implements Stage {
     if (request.op !== 'areNew') return
     for (const [index, offset] of request.offsets.entries()) {
       const isNew = (answer as (boolean | null)[])[index]
-      if (isNew === null) continue
-      assert.equal(isNew, this.#verdicts.get(offset) ?? isNew, `the verdict on record ${offset} has changed`)
-      this.#verdicts.set(offset, isNew)
+      if (isNew !== null) this.#noteVerdict(offset, isNew)
     }
+  }
+
+  #noteVerdict(offset: number, isNew: boolean): void {
+    assert.equal(isNew, this.#verdicts.get(offset) ?? isNew, `the verdict on record ${offset} has changed`)
+    this.#verdicts.set(offset, isNew)
   }
 
   /** A result is the job's own, or is known to be damaged. */
@@ -302,6 +309,30 @@ export class ServiceStory implements Stage {
       )
     if (random() < 0.2)
       void this.#ask({ op: oneOf(random, ['get', 'result'] as const), id: jobs[0].id, caller: 1 } as never)
+  }
+
+  /** One caller adds job after job, and asks about each id while its record is being synced. */
+  async #addAlone(): Promise<void> {
+    const [{ world }, random, losses, lone] = [this, this.#random, this.#losses, new LoneAdds()]
+    for (let left = below(random, 30); left > 0; left--) {
+      const input = `#${this.#inputs++}`
+      const id = random() < 0.3 ? this.#someId() : `id ${this.#inputs}`
+      let freeAt = -1
+      world.send({ op: 'freeAt', id }).then(
+        (offset) => {
+          freeAt = offset
+        },
+        () => {},
+      )
+      await world.clock.sleep(random())
+      if (losses < this.#losses) return
+      this.#ids.push(id)
+      const offset = world.add({ id, input })
+      if (lone.note(id, offset, freeAt)) {
+        this.#count('(early answer)')
+        if (!this.#isDamaged) this.#noteVerdict(offset, true)
+      } else if (random() < 0.5) await this.#ask({ op: 'areNew', offsets: [offset] })
+    }
   }
 
   #unlessLost(action: () => unknown): () => void {
@@ -454,6 +485,7 @@ export class ServiceStory implements Stage {
     for (let step = 0; step < STEPS; step++) {
       this.#startWorkers(workers)
       if (random() < 0.7) this.#add()
+      if (random() < 0.03) this.#addAlone().catch(this.#fail)
       if (random() < 0.4) void this.#operate()
       if (random() < faults) this.#inflict()
       await this.#pass(pauseMs * random() ** 2)

@@ -28,6 +28,8 @@ export interface Run {
 /** What a worker needs of its story. */
 export interface Stage {
   readonly world: ServiceWorld
+  /** Multiplies a worker's slots. */
+  readonly width: number
   send(request: QueueOperation, process: number): Promise<unknown>
   onStart(run: Run): void
   onLost(run: Run): void
@@ -67,7 +69,7 @@ export class StoryWorker {
     this.timeoutMs = timeoutMs
     this.id = id
     this.#stage = stage
-    this.#parallel = 1 + below(stage.world.random, 4)
+    this.#parallel = stage.width * (1 + below(stage.world.random, 4))
     this.#relay = new WorkerRelay(words, stage.world.clock, async (request) => {
       await this.#untilRunning(() => this.frozenUntilMs)
       return stage.send(request, id).finally(() => this.#untilRunning(() => this.frozenUntilMs))

@@ -26,7 +26,7 @@ export const never = new Promise<never>(() => {})
 export type LogCall = 'open' | 'end' | 'read' | 'append' | 'trim'
 /** A `late` append fails, and is stored later. After `crash`, a change may still be stored. */
 export type LogFault = 'fail' | 'late' | 'crash'
-export type PortOptions = Partial<Pick<QueuePort, 'sooner' | 'jobsMax' | 'pollMs' | 'isGone'>>
+export type PortOptions = Partial<Pick<QueuePort, 'sooner' | 'jobsMax' | 'pollMs' | 'isGone'>> & { isPaced?: boolean }
 
 export const grantsOf = (reply: TakeReply | null): Grant[] =>
   reply?.grants ? (unpack(reply.grants as Uint8Array) as Grant[]) : []
@@ -137,6 +137,7 @@ export class ServiceWorld {
       calls: new Set(),
       services: new QueueServices({
         clock: { dateMs: clock.dateMs, after },
+        nowMs: this.#options.isPaced ? clock.nowMs : undefined,
         tickMs: TICK_MS,
         isGone: () => false,
         openLog: () => this.#open(life),

@@ -1,6 +1,6 @@
 // @ts-check
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as immediate, setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
@@ -21,6 +21,8 @@ const worker = queue.work(async (input, { id, signal }) => {
 
 port.on('message', async (order) => {
   if (order === 'block') {
+    // By then, the worker has sent its next take.
+    await immediate()
     port.postMessage('blocking')
     block()
     await queue.counts()

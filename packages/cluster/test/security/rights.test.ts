@@ -61,7 +61,7 @@ describe('authorization', () => {
       const outcomes = await Promise.all(asked)
       return ops.filter((_, at) => outcomes[at] !== 'FORBIDDEN').join(' ')
     }
-    expect(await allowed({ produce: ['jobs'] })).toBe('settings clock areNew cancel find remove useRevisions')
+    expect(await allowed({ produce: ['jobs'] })).toBe('settings clock areNew freeAt cancel find remove useRevisions')
     expect(await allowed({ consume: ['jobs'] })).toBe(
       'settings clock take report wake beat withdraw leave get result forget counts status list failures',
     )

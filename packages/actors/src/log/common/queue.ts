@@ -256,6 +256,8 @@ export interface QueueCalls {
   leave: [{ worker: number; isCrash: boolean }, null]
   /** For each offset, whether its record became a job. Null if that is not known. A further `false` follows if the queue has `JOBS_MAX` jobs. */
   areNew: [{ offsets: number[] }, (boolean | null)[]]
+  /** An offset below which no job has this id, or -1. It needs no turn. Only a plain log is asked, while the record is being synced. */
+  freeAt: [{ id: string }, number]
   get: [{ id: string }, SentJob | null]
   /** Waits a limited time for the job to finish, and then answers `'again'`. `caller` is a random id. */
   result: [{ id: string; caller: number }, SentJob | null | 'again']
@@ -371,6 +373,8 @@ export interface QueueLog {
 
 export interface QueuePort {
   readonly clock: DueClock
+  /** A monotonic time with fractions. Without it, entries are not paced, which suits a clock that may stand still. */
+  readonly nowMs?: (() => number) | undefined
   /** Resolves once every entry of an earlier service is either below the end, or will never be. Rejects unless the topic is a queue. */
   openLog(target: ScheduleTarget): Promise<QueueLog>
   /** Whether a worker that held jobs under an earlier service is known to be dead. `process` is what `handle` was given with its requests. */

@@ -178,7 +178,7 @@ export class JobQueue<In = unknown, Out = unknown> {
     const preparing = this.#service.maybePrepareAdd(checked.afterMs !== undefined, checked.replace === true)
     if (preparing !== undefined) await unlessAborted(checked.signal, preparing)
     if (checked.replace) this.#service.requireRevisions()
-    return this.#append(input, checked, checked.signal)
+    return await this.#append(input, checked, checked.signal)
   }
 
   #dueMsOf({ at, afterMs }: JobOptions): number | undefined {
@@ -189,14 +189,15 @@ export class JobQueue<In = unknown, Out = unknown> {
   async #append(input: In, job: JobOptions & ReplaceOptions, signal: AbortSignal | undefined): Promise<AddedJob> {
     const { id = newId() } = job
     const headers = headersOf(job, this.#dueMsOf(job))
+    const appended = this.topic.append(input, { key: id, headers, signal })
+    if (job.id !== undefined) return { id, isNew: await this.#service.isNewOnceStored(id, appended, signal) }
     let offset: number
     try {
-      offset = (await this.topic.append(input, { key: id, headers, signal })).offset
+      offset = (await appended).offset
     } catch (error) {
       this.#service.noteRefused(error)
       throw error
     }
-    if (job.id !== undefined) return { id, isNew: await unlessAborted(signal, this.#service.isNew(offset)) }
     const indexing = this.#service.noteAdded(offset)
     if (indexing !== undefined) await unlessAborted(signal, indexing)
     return { id, isNew: true }

@@ -36,6 +36,17 @@ const GROUP = 'workers'
 /** How often a job's time limit is extended for blocks, so that it also holds in a thread that is always blocked. */
 const EXTENSIONS_MAX = 3
 
+const SIGNAL_OF = Symbol('signalOf')
+type SignalSource = { [SIGNAL_OF](): AbortSignal }
+/** All contexts share this getter. With one of its own, each would be a dictionary. */
+const SIGNAL = {
+  enumerable: true,
+  configurable: true,
+  get(this: SignalSource): AbortSignal {
+    return this[SIGNAL_OF]()
+  },
+}
+
 /** What a run needs of its worker. */
 export interface RunHost {
   readonly client: LogClient
@@ -165,13 +176,10 @@ export class JobRun implements Watched {
       this.#controller ??= new AbortController()
       return this.#controller.signal
     }
-    return {
+    const context: Omit<JobContext, 'signal'> & SignalSource = {
       id,
       tenant: jobHeaderOf(this.#headers).tenant,
       attempt: this.#grant[1] + 1,
-      get signal() {
-        return signalOf()
-      },
       progress: (value) => {
         const bytes = pack(value, 'progress')
         if (bytes.length > PROGRESS_BYTES_MAX)
@@ -184,7 +192,9 @@ export class JobRun implements Watched {
         this.#postponedMs = ms
         return undefined as never
       },
+      [SIGNAL_OF]: signalOf,
     }
+    return Object.defineProperty(context, 'signal', SIGNAL) as typeof context & JobContext
   }
 
   /** Rejects at the time limit, in which the blocks of other code do not count. */
@@ -310,7 +320,7 @@ function encodeResult(codec: ValueCodec, result: unknown): Uint8Array {
     const message = `the handler has finished, but its result does not fit the codec '${codec.name}'; return plain data, or nothing`
     throw new WalrusError('INVALID_ARGUMENT', message, { cause })
   }
-  if (bytes.length <= RESULT_BYTES_MAX) return new Uint8Array(bytes)
+  if (bytes.length <= RESULT_BYTES_MAX) return codec.name === 'bytes' ? Buffer.from(bytes) : bytes
   const message = `the job's result has ${bytes.length} bytes, and the limit is ${RESULT_BYTES_MAX}; store it elsewhere, and return where`
   throw new WalrusError('RECORD_TOO_LARGE', message)
 }

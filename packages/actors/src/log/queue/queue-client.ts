@@ -2,6 +2,7 @@ import { threadId } from 'node:worker_threads'
 import { randomId, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
+import type { Ack } from '../append/ack.js'
 import type { HostPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage, pauseForStore } from '../client/outages.js'
@@ -18,6 +19,7 @@ import {
   type SentJob,
 } from '../common/queue.js'
 import type { OpenConsumer } from '../groups/group-client.js'
+import { LoneAdds } from './lone-adds.js'
 
 /** A service that nobody calls does not run. After so many adds it is called anyway, so that a takeover finds few that it has not indexed. */
 const UNASKED_MAX = 4096
@@ -34,6 +36,9 @@ export class QueueClient {
   readonly #caller: number
   readonly #keepAlive = new KeepAlive()
   #verdicts: Verdict[] = []
+  readonly #lone = new LoneAdds()
+  /** The calls of `isNewOnceStored` whose records are not acknowledged. */
+  #storing = 0
   #unasked = 0
   #indexing: Promise<unknown> | undefined
   /** Whether the queue had `JOBS_MAX` jobs at the last answer, and when it was last asked. */
@@ -78,19 +83,45 @@ export class QueueClient {
     >
   }
 
-  /** Never rejects, because the job is stored. The appends that are acknowledged together share a request. */
-  isNew(offset: number): Promise<boolean | undefined> {
-    if (offset < 0) return Promise.resolve(undefined)
-    return new Promise((resolve) => {
-      if (this.#verdicts.push([offset, resolve]) === 1) queueMicrotask(this.#askVerdicts)
+  /** Rejects like `appended`. A lone caller of a plain log asks while its record is being synced. */
+  isNewOnceStored(id: string, appended: Promise<Ack>, signal: AbortSignal | undefined): Promise<boolean | undefined> {
+    let freeAt = -1
+    const isLone = this.#storing++ === 0 && !this.client.isForwarded
+    const onFree = (offset: number): void => {
+      freeAt = offset
+    }
+    if (isLone) this.ask({ op: 'freeAt', id }).then(onFree, () => {})
+    return new Promise((resolve, reject) => {
+      const onStored = ({ offset }: Ack): void => {
+        this.#storing--
+        if (isLone && this.#lone.note(id, offset, freeAt)) resolve(true)
+        else if (signal === undefined) this.#askIsNew(offset, resolve)
+        else resolve(unlessAborted(signal, this.isNew(offset)))
+      }
+      appended.then(onStored, (error) => {
+        this.#storing--
+        this.noteRefused(error)
+        reject(error)
+      })
     })
+  }
+
+  /** Never rejects, because the job is stored. */
+  isNew(offset: number): Promise<boolean | undefined> {
+    return new Promise((resolve) => this.#askIsNew(offset, resolve))
+  }
+
+  /** The appends that are acknowledged together share a request. */
+  #askIsNew(offset: number, resolve: Verdict[1]): void {
+    if (offset < 0) resolve(undefined)
+    else if (this.#verdicts.push([offset, resolve]) === 1) queueMicrotask(this.#askVerdicts)
   }
 
   readonly #askVerdicts = (): void => {
     const verdicts = this.#verdicts.splice(0, REQUEST_JOBS_MAX)
     if (this.#verdicts.length > 0) queueMicrotask(this.#askVerdicts)
     const settle = (answers: (boolean | null)[]): void => {
-      for (const [index, [, resolve]] of verdicts.entries()) resolve(answers[index] ?? undefined)
+      for (let index = 0; index < verdicts.length; index++) verdicts[index][1](answers[index] ?? undefined)
     }
     this.#areNew(verdicts.map(([offset]) => offset)).then(settle, () => settle([]))
   }

@@ -345,8 +345,24 @@ function consistent<Options extends JobOptions & ReplaceOptions>(options: Option
   throw invalidOption('afterMs', 'omitted, because at is given', options.afterMs)
 }
 
+/** The schema costs as much as the append, so the usual options do without it. Returns undefined for any others, and for invalid ones. */
+function usualOptionsOf(options: AddOptions): AddOptions | undefined {
+  try {
+    if (Object.getPrototypeOf(options) !== Object.prototype) return undefined
+    for (const name in options) if (name !== 'id' && name !== 'tenant') return undefined
+    const { id, tenant } = options
+    return (id === undefined || isScheduleId(id)) && (tenant === undefined || isScheduleId(tenant))
+      ? { id, tenant }
+      : undefined
+  } catch {
+    // The schema says what is wrong.
+    return undefined
+  }
+}
+
 export const checkQueueOptions = (options: QueueOptions): QueueOptions => checkOptions(queueOptions(), options)
-export const checkAddOptions = (options: AddOptions): AddOptions => consistent(checkOptions(addOptions(), options))
+export const checkAddOptions = (options: AddOptions): AddOptions =>
+  usualOptionsOf(options) ?? consistent(checkOptions(addOptions(), options))
 export const checkJobOptions = (options: JobOptions): JobOptions => consistent(checkOptions(jobOptions(), options))
 export const checkListedJob = (job: unknown): ListedJob => consistent(checkOptions(listedJob(), job))
 export const checkJobsOptions = (options: JobsOptions): JobsOptions => checkOptions(jobsOptions(), options)

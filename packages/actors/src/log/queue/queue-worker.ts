@@ -77,6 +77,8 @@ export class QueueWorker {
   /** The run that has the thread's turn for a suspect. */
   #suspect: JobRun | undefined
   #turnTimer: Timer | undefined
+  /** The answer to the report in flight. */
+  #reported: Promise<unknown> | undefined
   #letters: Promise<DeadLetters> | undefined
   #parallel: number
   #sequence = 0
@@ -86,7 +88,10 @@ export class QueueWorker {
   #wanted: Wanted | undefined
   #isBeside = false
   #hasSuspects = false
+  /** Set from when a report is due until it has been answered. */
   #isReporting = false
+  #isReportDue = false
+  #isTakeDeferred = false
   /** A draining worker takes no further job. */
   #phase: 'working' | 'draining' | 'ended' = 'working'
   #isPastDeadline = false
@@ -263,8 +268,13 @@ export class QueueWorker {
 
   async #takeJobs(): Promise<void> {
     const [turn, contender] = [this.#turn, this.#contender]
-    let isExposed = true
+    let [isExposed, hasStarted] = [true, false]
     for (let failures = 0; this.#phase !== 'ended'; ) {
+      if (hasStarted) {
+        hasStarted = false
+        await this.#deferTake()
+        continue
+      }
       const sequence = ++this.#sequence
       const running: number[] = []
       const ending: number[] = []
@@ -293,7 +303,9 @@ export class QueueWorker {
       }
       if (this.#hooks !== undefined && this.#phase === 'working') take.hooks = this.#hooks.bits
       try {
-        reply = await this.#service.ask<'take'>(take)
+        const taking = this.#service.ask<'take'>(take)
+        this.#maybeReport()
+        reply = await taking
         failures = 0
       } catch (error) {
         // Pass the turn on. If there are still suspects, the next reply comes at once and says so.
@@ -306,10 +318,12 @@ export class QueueWorker {
       this.#wanted = undefined
       // The words are no longer this worker's.
       if ((this.#phase as string) === 'ended' || this.#service.client.isClosed) return this.#end()
+      const held = this.#runs.size
       const isWithdrawn: boolean = reply !== null && !this.#receive(reply, sequence, isExposed)
       if (reply?.notices) for (const sent of reply.notices) this.#hooks?.call(sent, false)
       // A service of 0.7.0 would withdraw every take of a thread that is always slow.
       isExposed = !isWithdrawn || this.#host.knowsBlocks
+      hasStarted = this.#runs.size > held
       if (this.#suspect !== undefined) continue
       if (!this.#wantsTurn()) turn.release(contender)
       // This worker may be unable to get a suspect for long.
@@ -473,7 +487,25 @@ export class QueueWorker {
   #reportSoon(): void {
     if (this.#isReporting || this.#phase === 'ended') return
     this.#isReporting = true
-    inNoContext(() => setImmediate(() => void this.#report().catch((error) => this.#end(error))))
+    this.#isReportDue = true
+    inNoContext(() => setImmediate(() => this.#isTakeDeferred || this.#maybeReport()))
+  }
+
+  #maybeReport(): void {
+    if (!this.#isReportDue) return
+    this.#isReportDue = false
+    this.#report().catch((error) => this.#end(error))
+  }
+
+  /**
+   * Call when jobs have started. The next take then goes with the next report, so that one entry ends jobs and refills their slots. Once apart, the
+   * two would alternate for good, each with an entry of its own. So a worker without a free slot also waits for the report in flight.
+   */
+  async #deferTake(): Promise<void> {
+    this.#isTakeDeferred = true
+    if (this.#runs.size >= this.#parallel) await this.#reported?.catch(() => {})
+    await new Promise((resolve) => void setImmediate(resolve))
+    this.#isTakeDeferred = false
   }
 
   async #report(): Promise<void> {
@@ -489,10 +521,14 @@ export class QueueWorker {
       Object.assign(report, { hooks: hooks.bits, heard: hooks.heard.splice(0, REQUEST_JOBS_MAX) })
     for (let failures = 0; this.#phase !== 'ended'; failures++) {
       try {
-        const notices = await this.#service.ask<'report'>({ ...report })
+        const reported = this.#service.ask<'report'>({ ...report })
+        this.#reported = reported
+        const notices = await reported
+        this.#reported = undefined
         if (hooks !== undefined && (this.#phase as string) !== 'ended') callOwnHooks(hooks, sent, notices)
         break
       } catch (error) {
+        this.#reported = undefined
         const isHopeless = failures >= CLOSING_FAILURES_MAX || isOutage(this.#service.client, error)
         const isDrained = this.#phase === 'draining' && [...this.#runs.values()].every((run) => run.hasOutcome)
         if (isDrained && isHopeless) return this.#end(this.#runs.size > 0 ? error : undefined)

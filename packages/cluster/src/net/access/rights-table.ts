@@ -52,6 +52,7 @@ export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
   settings: 'describe',
   clock: 'describe',
   areNew: 'produce',
+  freeAt: 'produce',
   cancel: 'produce',
   find: 'produce',
   remove: 'produce',

@@ -3,7 +3,7 @@
 import { backoffMs, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../../../runtime/due-alarm.js'
 import { emitWarning } from '../../../runtime/threads/thread-warnings.js'
-import { setImmediate, sleep } from '../../../runtime/timers.js'
+import { performance, setImmediate, sleep } from '../../../runtime/timers.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { loadFileSystem } from '../../common/file-system.js'
@@ -56,6 +56,7 @@ export class HostQueues {
     this.#files = files
     this.services = new QueueServices({
       clock: thisClock,
+      nowMs: () => performance.now(),
       tickMs: QUEUE_TICK_MS,
       openLog: (target) => this.#openLog(target),
       isGone: (worker, process) => !(isAlive?.(process) ?? (this.#relay!.has(worker) || isExpected?.(worker))),
@@ -79,7 +80,7 @@ export class HostQueues {
     const relay = this.#relay
     if (relay === undefined) return this.services.handle(request as QueueRequest, process)
     if (request.op === 'attend') return this.#attend(relay, request)
-    if ('worker' in request || request.op === 'areNew') return relay.handle(request)
+    if ('worker' in request || request.op === 'areNew' || request.op === 'freeAt') return relay.handle(request)
     // The service may answer without any I/O, so a caller that polls would starve the event loop.
     return new Promise((resolve) => void setImmediate(resolve)).then(() => relay.handle(request))
   }

@@ -9,6 +9,8 @@ import { type QueueRecords, type ReadableLog, SCAN_BYTES, Scanned } from './queu
 const CACHE_BYTES = 4 * 1024 * 1024
 /** What a cached record or note takes beside its bytes. */
 const CACHED_OVERHEAD_BYTES = 256
+/** After so many notes that no call has wanted, further ones are not cached. */
+const UNWANTED_NOTES_MAX = 1024
 const AHEAD_BYTES = 256 * 1024
 /** A search starts at an index entry. This usually reaches past the batch that it wants. */
 const SEARCH_BYTES = 128 * 1024
@@ -106,6 +108,8 @@ export class JobLookup {
   /** The recent searches that were out of order, and the offset up to which they have had the log surveyed. */
   #misses = 0
   #surveyedTo = 0
+  /** The notes that were cached since a call last wanted one. */
+  #unwantedNotes = 0
 
   constructor(log: ReadableLog, scanner: QueueRecords) {
     this.#log = log
@@ -130,11 +134,13 @@ export class JobLookup {
 
   /** A damaged note is null too. */
   notesOf(table: JobTable, slots: readonly number[]): Promise<JobNote[]> {
+    this.#unwantedNotes = 0
     return this.#get(table, this.#notes, slots) as Promise<JobNote[]>
   }
 
   /** Returns undefined if the note must be read. */
   cachedNoteOf(table: JobTable, slot: number): JobNote | undefined {
+    this.#unwantedNotes = 0
     const { offset, found } = this.#notes.of(table, slot)
     return offset < 0 || found === false ? null : (found as JobNote | undefined)
   }
@@ -153,9 +159,13 @@ export class JobLookup {
   /** Call when the table has the offset of an entry with these rows. Their callers may be waiting, so all notes are kept, whatever their size. */
   onWritten(table: JobTable, rows: readonly Row[]): void {
     const notes = this.#notes
+    if (this.#unwantedNotes > UNWANTED_NOTES_MAX) return
     notes.makeRoom()
-    for (const [job, , , , , , note, copy] of rows)
-      if (note && copy === undefined) notes.keep(notes.of(table, table.slotOf(job), note))
+    for (const { 0: job, 6: note, 7: copy } of rows) {
+      if (!note || copy !== undefined) continue
+      notes.keep(notes.of(table, table.slotOf(job), note))
+      this.#unwantedNotes++
+    }
   }
 
   /** Call when the jobs have moved to another table. */

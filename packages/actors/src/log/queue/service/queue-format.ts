@@ -9,7 +9,17 @@ import { DUE_HEADER, isScheduleId, JOB_HEADER, MANUAL_HEADER } from '../../commo
 import { REDRIVEN_HEADER } from '../../read/batch.js'
 import { CONTROL_HEADER } from '../../read/control-records.js'
 import { pack, unpack } from '../../values/msgpack.js'
-import { hashOfId, type Lease, type NewJob, type TablePart } from './job-table.js'
+import {
+  hashOfId,
+  type JobTable,
+  type Lease,
+  type NewJob,
+  NUMBER,
+  RUNNING,
+  type TablePart,
+  TIME_MS,
+  TRIES,
+} from './job-table.js'
 
 const VERSION = 1
 /** What a record takes beside its key, headers and value. */
@@ -31,6 +41,23 @@ export type Row = [
   copy?: JobRecord,
   durationMs?: number,
 ]
+
+/** An array that grows is copied, so the usual rows are made at their full length. */
+export function rowOf(table: JobTable, slot: number, note: StoredNote | undefined, copy: JobRecord | undefined): Row {
+  const job = table.double(slot, NUMBER)
+  const state = table.storedStateOf(slot)
+  const tries = table.int(slot, TRIES)
+  const crashes = table.crashesOf(slot)
+  const timeMs = table.double(slot, TIME_MS)
+  const lease = state === RUNNING ? table.leases.get(job)! : null
+  if (note === undefined && copy === undefined) return [job, state, tries, crashes, timeMs, lease]
+  const row: Row = [job, state, tries, crashes, timeMs, lease, note as StoredNote]
+  if (copy === undefined) return row
+  row[7] = copy
+  const durationMs = table.durationMsOf(slot)
+  if (durationMs !== undefined) row[8] = durationMs
+  return row
+}
 
 /** Starts the first job at or after the entry's `seen` under this lease, unless it is delayed, its id is taken, its tenant is full or a later entry follows. */
 export type Offer = [worker: number, process: number, sequence: number]
@@ -160,6 +187,7 @@ export const noteBytes = (note: StoredNote): number =>
   Array.isArray(note) ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') : note ? note.length : 0
 
 const NO_HEADERS: Record<string, unknown> = {}
+const NO_OPTIONS = jobHeaderOf({})
 
 /** Anyone may have written a job, so headers that cannot be decoded count as absent. */
 export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
@@ -173,6 +201,7 @@ export function headersOf(packed: Uint8Array | null): Record<string, unknown> {
 
 /** Returns only the valid fields. */
 export function jobHeaderOf(headers: Record<string, unknown>): JobHeader {
+  if (headers === NO_HEADERS) return NO_OPTIONS
   const { tenant, priority, dueAt, retryMs, replace, overlap, failed } = (headers[QUEUE_HEADER] ??
     NO_HEADERS) as JobHeader
   return {
@@ -204,22 +233,19 @@ export function newJobOf(number: number, record: JobRecord, headers: Record<stri
   const isRedriven = REDRIVEN_HEADER in headers
   // A run that someone has asked for is never skipped.
   const name = overlap === undefined || isRedriven || MANUAL_HEADER in headers ? undefined : headers[JOB_HEADER]
-  const [replaces, schedule] = [replace && !isRedriven, isScheduleId(name) ? name : undefined]
-  const origin = isRedriven && typeof failed?.[0] === 'number' ? failed[0] : undefined
-  const [idHash, wasReplacement] = [hashOfId(id), replace && isRedriven]
   return {
     number,
-    idHash,
+    idHash: hashOfId(id),
     tenant,
     priority,
     timestampMs,
     dueMs: dueAt,
     bytes,
     isRedriven,
-    replaces,
-    origin,
-    wasReplacement,
-    schedule,
+    replaces: replace && !isRedriven,
+    origin: isRedriven && typeof failed?.[0] === 'number' ? failed[0] : undefined,
+    wasReplacement: replace && isRedriven,
+    schedule: isScheduleId(name) ? name : undefined,
     failed,
   }
 }

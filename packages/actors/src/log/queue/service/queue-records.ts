@@ -46,15 +46,21 @@ export class Scanned {
   /** The record is a view, unless it `isKept`. */
   job(isKept: boolean): [JobRecord, Record<string, unknown>] {
     const { region, parts } = this
-    const part = (at: number, length: number): Buffer | null =>
-      length < 0 ? null : region.bytes.subarray(at, at + length)
-    const packed = part(parts.headersAt, parts.headersLength)
-    const value = part(parts.valueAt, parts.valueLength)
+    const { keyAt, keyLength } = parts
+    const packed = this.#part(parts.headersAt, parts.headersLength, isKept)
     const headers = headersOf(packed)
-    const id = idOf(this.offset, part(parts.keyAt, parts.keyLength), headers)
-    const timestampMs = this.timestampFirst + parts.timestampDeltaMs
-    if (!isKept) return [[id, timestampMs, packed, value], headers]
-    return [[id, timestampMs, packed && Buffer.from(packed), value && Buffer.from(value)], headers]
+    // Without headers, a key in valid UTF-8 is the id.
+    let id = packed === null && keyLength > 0 ? region.bytes.toString('utf8', keyAt, keyAt + keyLength) : undefined
+    if (id?.includes('\ufffd') !== false) id = idOf(this.offset, this.#part(keyAt, keyLength, false), headers)
+    const value = this.#part(parts.valueAt, parts.valueLength, isKept)
+    return [[id, this.timestampFirst + parts.timestampDeltaMs, packed, value], headers]
+  }
+
+  #part(at: number, length: number, isKept: boolean): Buffer | null {
+    if (length < 0) return null
+    // `fill` is a `memcpy`. Other copies from shared memory go byte by byte.
+    if (isKept && length > 0) return Buffer.allocUnsafe(length).fill(this.region.view(at, length))
+    return isKept ? Buffer.alloc(0) : this.region.bytes.subarray(at, at + length)
   }
 
   newJob(): NewJob {

@@ -122,6 +122,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   withdraw: { worker: isCount, sequence: isCount },
   leave: { worker: isCount, isCrash: isBoolean },
   areNew: { offsets: isList(isCount) },
+  freeAt: { id: isId },
   get: { id: isId },
   result: { id: isId, caller: isCount },
   forget: { caller: isCount },

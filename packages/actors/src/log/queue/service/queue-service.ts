@@ -14,6 +14,7 @@ import {
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { pack } from '../../values/msgpack.js'
+import { EntryPacer } from './entry-pacer.js'
 import { groupFailures, retryablePage } from './failed-jobs.js'
 import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
 import { QueueClearing } from './queue-clearing.js'
@@ -37,6 +38,7 @@ const RETRY_BYTES = 32
 const NEVER = Number.POSITIVE_INFINITY
 
 type OpenCall = Call & { reject(error: unknown): void }
+type Item = Call | ((nowMs: number) => void)
 /** Makes an answer once the turn's entry is durable. */
 type Answering = (views: QueueViews) => unknown
 
@@ -55,10 +57,11 @@ export class QueueService {
   readonly #warnings: QueueWarnings
   readonly #dueAlarm: DueAlarm
   readonly #expiryAlarm: DueAlarm
+  readonly #pacer: EntryPacer
   /** All calls without an answer. */
   readonly #open = new Set<OpenCall>()
   /** What the next turn applies, in order. */
-  #inbox: (Call | ((nowMs: number) => void))[] = []
+  #inbox: Item[] = []
   #verdicts: Call<'areNew'>[] = []
   readonly #waits = new ResultWaits()
   /** The retries that wait until `onFailed` has been called for this job. */
@@ -71,6 +74,9 @@ export class QueueService {
   #clearing!: QueueClearing
   #wake: (() => void) | undefined
   #isTurnDue = true
+  /** Set while the workers' requests wait for the end of a pause. */
+  #isPutOff = false
+  #hasLeftCalls = false
   #tickTimer: Timer | undefined
   #pollTimer: Timer | undefined
   #clearTicks = 0
@@ -84,11 +90,13 @@ export class QueueService {
     // If the clock is set back, a turn restarts the rate.
     this.#dueAlarm = new DueAlarm(rechecking(port.clock, DUE_RECHECK_MS), this.#requestTurn, this.#requestTurn)
     this.#expiryAlarm = new DueAlarm(rechecking(port.clock, EXPIRY_RECHECK_MS), this.#requestTurn)
+    this.#pacer = new EntryPacer(port, this.#requestTurn)
     this.ended = this.#run()
   }
 
   handle(request: QueueOperation, process: number): Promise<unknown> {
     if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
+    if (request.op === 'freeAt') return Promise.resolve(this.#store?.freeAt(request.id) ?? -1)
     if (this.#open.size >= (request.op === 'result' ? WAITS_MAX : CALLS_MAX) && !('worker' in request)) {
       const message = `queue ${this.#target.topic} has ${this.#open.size} unanswered calls; wait for fewer results at a time`
       return Promise.reject(new WalrusError('MAILBOX_FULL', message))
@@ -103,7 +111,7 @@ export class QueueService {
       this.#open.add(call)
       if (request.op === 'areNew') this.#verdicts.push(call as Call<'areNew'>)
       else this.#inbox.push(call)
-      this.#requestTurn()
+      if (!this.#isPutOff || !isRoutine(call)) this.#requestTurn()
     })
   }
 
@@ -152,7 +160,12 @@ export class QueueService {
       this.#clearing = new QueueClearing(this.#store)
       while (this.#refusal === undefined) {
         this.#isTurnDue = false
+        this.#isPutOff = false
         await this.#turn()
+        if (this.#isPutOff) {
+          if (!this.#isTurnDue) await this.#untilWoken()
+          continue
+        }
         for (let parts = 0; parts < EXTRA_PARTS_MAX && this.#store.isCheckpointBehind; parts++)
           await this.#commit([], undefined, clock.dateMs())
         if (this.#isTurnDue || this.#store.hasWork || this.#store.room.isStale) continue
@@ -165,7 +178,8 @@ export class QueueService {
       if (this.#refusal === undefined) failure = error as Error
       this.#refusal ??= failure
     }
-    for (const timer of [this.#dueAlarm, this.#expiryAlarm, this.#tickTimer, this.#pollTimer]) timer?.cancel()
+    for (const timer of [this.#dueAlarm, this.#expiryAlarm, this.#pacer, this.#tickTimer, this.#pollTimer])
+      timer?.cancel()
     for (const { reject } of this.#open) reject(this.#refusal)
     await this.#store?.cleaner.close()
     this.#log?.close()
@@ -185,7 +199,13 @@ export class QueueService {
     await store.catchUp(workers.size > 0)
     store.updateRoom()
     workers.dropEndedEarly()
-    if (!store.hasChanges) for (const call of verdicts.splice(0)) this.#answerVerdict(call)
+    if (!store.hasChanges && verdicts.length > 0) this.#answerEarly(verdicts, inbox)
+    this.#pacer.advance(store.arrived)
+    this.#isPutOff = verdicts.length === 0 && this.#pacer.isPaused && this.#mayPutOff(inbox)
+    if (this.#isPutOff) {
+      this.#inbox = inbox.concat(this.#inbox)
+      return
+    }
     const nowMs = this.#port.clock.dateMs()
     state.advance(nowMs, this.#mayExpire)
     const answers: [Call, Answering][] = []
@@ -236,6 +256,24 @@ export class QueueService {
     this.#warnings.check(store, nowMs)
   }
 
+  /**
+   * Takes out the verdicts that do not wait for the turn's entry. While the workers are behind, a verdict waits for their next entry, which is in this
+   * turn or due at once. Otherwise callers that await their adds would get more turns than the workers, and the backlog would only grow.
+   */
+  #answerEarly(verdicts: Call<'areNew'>[], inbox: readonly Item[]): void {
+    const { isBehind } = this.#workers
+    if (isBehind && inbox.some(isRoutine)) return
+    if (isBehind && this.#workers.isTakeDue && this.#pacer.maybeWait())
+      this.#verdicts = verdicts.splice(0).concat(this.#verdicts)
+    else for (const call of verdicts.splice(0)) this.#answerVerdict(call)
+  }
+
+  /** Only workers are kept waiting, and only while the next entry can start all waiting jobs with room to spare. */
+  #mayPutOff(inbox: readonly Item[]): boolean {
+    if (this.#store.hasChanges || !this.#waits.isEmpty || this.#store.room.isShort) return false
+    return !this.#hasLeftCalls && inbox.every(isRoutine) && this.#workers.hasRoom
+  }
+
   #resumeRetries(nowMs: number): void {
     this.#retries = this.#retries.filter(([job, call]) => {
       if (this.#workers.notices.isAwaited(job, nowMs)) return true
@@ -277,7 +315,7 @@ export class QueueService {
   }
 
   /** Leaves reports for the next turn if their results would make the entry too large. */
-  #takeInbox(): (Call | ((nowMs: number) => void))[] {
+  #takeInbox(): Item[] {
     let bytes = 0
     const end = this.#inbox.findIndex((item) => {
       if (bytes >= ANSWER_BYTES) return true
@@ -285,6 +323,7 @@ export class QueueService {
         for (const outcome of item.request.outcomes) bytes += noteBytes(outcome[4])
       return false
     })
+    this.#hasLeftCalls = end >= 0
     this.#isTurnDue ||= end >= 0
     return this.#inbox.splice(0, end < 0 ? this.#inbox.length : end)
   }
@@ -302,7 +341,9 @@ export class QueueService {
   async #commit(takes: Take[], offered: Take | undefined, nowMs: number): Promise<void> {
     const store = this.#store
     let isWritten = false
-    const written = store.commit(this.#mayGrant ? this.#workers.offer(nowMs) : null)
+    this.#pacer.noteEntry(store.arrived)
+    // After a crash, the job that had an offer would count as started.
+    const written = store.commit(this.#mayGrant && !this.#pacer.isPaused ? this.#workers.offer(nowMs) : null)
     const onSettled = (): void => {
       isWritten = true
       this.#wake?.()
@@ -311,7 +352,8 @@ export class QueueService {
     try {
       await this.#fillReplies(takes, offered)
       for (let asked = 0; !isWritten; ) {
-        if (this.#verdicts.length > asked) asked = await this.#answerNewJobs()
+        if (this.#verdicts.length > asked && !(takes.length > 0 && this.#workers.isBehind))
+          asked = await this.#answerNewJobs()
         else await this.#untilWoken()
       }
     } finally {
@@ -319,6 +361,7 @@ export class QueueService {
       await written
     }
     store.finishCommit()
+    this.#pacer.noteWritten()
     // Jobs that were admitted meanwhile have yet to be handed out.
     this.#isTurnDue ||= store.offered !== undefined
   }
@@ -580,6 +623,9 @@ export class QueueService {
     await this.ended
   }
 }
+
+const isRoutine = (item: Item): boolean =>
+  typeof item !== 'function' && (item.request.op === 'take' || item.request.op === 'report')
 
 const isReport = ([{ request }]: [Call, Answering]): boolean => request.op === 'report'
 

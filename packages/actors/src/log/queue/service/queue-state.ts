@@ -363,7 +363,8 @@ export class QueueState {
   /** The job must not be in `#ids`. */
   #hideOrDrop(slot: number): void {
     const { table } = this
-    const [state, notice] = [table.stateOf(slot), table.noticeOf(slot)]
+    const state = table.stateOf(slot)
+    const notice = table.noticeOf(slot)
     this.#exit(slot, false)
     if (notice === 0 || (this.hooks & hookOf(state)) === 0) return this.#drop(slot)
     if (this.hidesLeft-- <= 0) {

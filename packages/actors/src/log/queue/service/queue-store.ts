@@ -4,18 +4,17 @@ import { INDEXED_JOBS_MAX, JOBS_MAX, type QueueLog, type QueuePort } from '../..
 import { JobLookup } from './job-lookup.js'
 import {
   DONE,
+  hashOfId,
   ID_HASH,
   isOverdue,
   NOTE_AT,
   PAGE_ROWS,
   RECORD_AT,
   type TablePart,
-  TIME_MS,
-  TRIES,
   WAITING,
 } from './job-table.js'
 import { type CleanerPort, QueueCleaner } from './queue-cleaner.js'
-import { encodeEntry, itemsOf, newJobOf, type Offer, type Row } from './queue-format.js'
+import { encodeEntry, itemsOf, newJobOf, type Offer, type Row, rowOf } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
 import { QueueRoom } from './queue-room.js'
@@ -53,6 +52,8 @@ export class QueueStore {
   offer: Offer | null
   /** The first job record since the last entry, and whether the offer applies to it. */
   offered: { job: number; isValid: boolean } | undefined
+  /** How many job records it has read. */
+  arrived = 0
   /** Set if the index has no room for the record at `seen`. */
   isFull = false
   readonly #log: QueueLog
@@ -150,6 +151,7 @@ export class QueueStore {
       return false
     if (this.#writing !== undefined && (isOverdue(job) || job.schedule !== undefined)) return false
     const slot = state.admit(job, nowMs)
+    this.arrived++
     if (stored[2] !== null && slot >= 0) this.#checkHeader(stored[0], headers)
     // A successor must be able to start the job in the last entry's state.
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
@@ -188,6 +190,14 @@ export class QueueStore {
   isSurelyNew(offset: number): boolean {
     const slot = this.state.table.slotOf(offset)
     return slot >= 0 && !this.#writing!.freedIds.has(this.state.table.int(slot, ID_HASH))
+  }
+
+  /** Returns `seen` if no job below it has this id, whatever becomes of any entry, and the queue has room. Otherwise returns -1. */
+  freeAt(id: string): number {
+    const { state } = this
+    const idHash = hashOfId(id)
+    const isFreed = this.#writing?.freedIds.has(idHash[0]) || state.changes.freedIds.has(idHash[0])
+    return isFreed || state.find(idHash) >= 0 || this.fill >= 1 ? -1 : this.seen
   }
 
   /** The jobs as a share of those at which `add` is refused. */
@@ -249,23 +259,13 @@ export class QueueStore {
     const { changes } = state
     const { removed, duplicates } = changes
     const rows: Row[] = []
-    for (const [number, note] of changes.jobs) {
+    const slots: number[] = []
+    changes.jobs.forEach((note, number) => {
       const slot = table.slotOf(number)
-      const row: Row = [
-        number,
-        table.storedStateOf(slot),
-        table.int(slot, TRIES),
-        table.crashesOf(slot),
-        table.double(slot, TIME_MS),
-        table.leases.get(number) ?? null,
-      ]
-      if (note !== undefined) row[6] = note
-      if (copies.has(number)) row[7] = copies.get(number)
-      const durationMs = row[7] && table.durationMsOf(slot)
-      if (durationMs !== undefined) row[8] = durationMs
-      rows.push(row)
+      slots.push(slot)
+      rows.push(rowOf(table, slot, note, copies.size === 0 ? undefined : copies.get(number)))
       if (table.isHidden(slot)) hidden.push(number)
-    }
+    })
     const { startedMs, given: settings, hooks } = state
     const [replayFrom, jobs] = [this.#replayFrom, table.size]
     const batch = encodeEntry(
@@ -296,10 +296,10 @@ export class QueueStore {
     this.#tailItems += itemsOf({ rows, removed, duplicates })
     // A power failure must not keep the trim, and lose the copies.
     const offset = await this.#log.append(batch, trims)
-    for (const [number, , , , , , note, copy] of rows) {
-      if (note !== undefined) table.setDouble(table.slotOf(number), NOTE_AT, note === null ? -1 : offset)
-      if (copy !== undefined) table.setDouble(table.slotOf(number), RECORD_AT, offset)
-    }
+    rows.forEach((row, index) => {
+      if (row.length > 6 && row[6] !== undefined) table.setDouble(slots[index], NOTE_AT, row[6] === null ? -1 : offset)
+      if (row.length > 7) table.setDouble(slots[index], RECORD_AT, offset)
+    })
     this.lookup.onWritten(table, rows)
     this.#written = { offset, bytes: batch.length, trims }
   }

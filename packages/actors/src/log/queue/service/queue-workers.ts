@@ -14,7 +14,7 @@ import {
   TIMED_OUT,
 } from '../../common/queue.js'
 import { JobNotices } from './job-notices.js'
-import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS } from './job-table.js'
+import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS, WAITING } from './job-table.js'
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
 import { ANSWER_BYTES } from './queue-views.js'
@@ -123,6 +123,29 @@ export class QueueWorkers {
 
   get size(): number {
     return this.#workers.size
+  }
+
+  /** Whether the waiting jobs would fill less than half of all slots. */
+  get hasRoom(): boolean {
+    return 2 * this.#store.state.counts[WAITING] < this.#slots
+  }
+
+  /** Whether more jobs wait than the workers have slots. */
+  get isBehind(): boolean {
+    return this.#store.state.counts[WAITING] > this.#slots
+  }
+
+  /** Whether a worker has been given jobs, and has yet to send its next take. */
+  get isTakeDue(): boolean {
+    for (const { take, sequence, grantedAt } of this.#workers.values())
+      if (take === undefined && sequence >= 0 && sequence <= grantedAt) return true
+    return false
+  }
+
+  get #slots(): number {
+    let slots = 0
+    for (const { parallel } of this.#workers.values()) slots += parallel
+    return Math.min(slots, this.#store.state.settings.concurrency)
   }
 
   has(id: number): boolean {
@@ -407,7 +430,7 @@ export class QueueWorkers {
         const take = worker.take!
         const job = state.table.double(slot, NUMBER)
         assert(worker.grantedAt < worker.sequence || take.granted.length > 0, 'a take is granted jobs once')
-        state.start(slot, [worker.id, worker.process, worker.sequence, false], nowMs)
+        state.start(slot, [worker.id, worker.process, worker.sequence, false, 0], nowMs)
         if (take.call.request.isBeside) this.#markBeside(job)
         take.granted.push(job)
         take.bytes += state.table.int(slot, RECORD_BYTES)

@@ -1,0 +1,190 @@
+// What a queue does while jobs keep arriving: it paces its entries, answers `isNew` early, and keeps its workers supplied.
+
+import { describe, expect, test } from 'vitest'
+import type { Outcome } from '#actors/log/common/queue.js'
+import { LoneAdds } from '#actors/log/queue/lone-adds.js'
+import { PAUSE_MS } from '#actors/log/queue/service/entry-pacer.js'
+import { openLog, temporaryDirectory } from '../log/fixture.js'
+import { jobsOf, Script } from './script.js'
+import { grantsOf } from './service-world.js'
+
+const SYNC_MS = 0.2
+
+/** A service with one worker, whose handler is empty. */
+class Busy extends Script {
+  /** By job: the time from its add to its start. */
+  readonly waitsMs: number[] = []
+  readonly #added = new Map<number, { atMs: number; onStart: () => void }>()
+
+  constructor(isPaced: boolean) {
+    super({ isPaced })
+    this.delayMs = (call) => (call === 'append' ? SYNC_MS / 2 : 0)
+    this.beat()
+    this.#work().catch(() => {})
+  }
+
+  async #work(): Promise<void> {
+    for (let outcomes: Outcome[] = []; ; ) {
+      const taking = this.poll({ parallel: 100, ending: outcomes.map(([job]) => job) })
+      if (outcomes.length > 0) this.send({ op: 'report', worker: 1, outcomes, progress: [] }).catch(() => {})
+      outcomes = grantsOf(await taking).map(([job]) => {
+        const { atMs, onStart } = this.#added.get(job)!
+        this.waitsMs.push(this.clock.nowMs() - atMs)
+        onStart()
+        return [job, this.sequence, 'done', 0, null]
+      })
+    }
+  }
+
+  /** Adds a job, and resolves to a wait for its start. */
+  async addOne(): Promise<{ started: Promise<void> }> {
+    await this.clock.sleep(SYNC_MS)
+    const job = this.add({ id: `job ${this.#added.size}` })
+    return { started: new Promise((onStart) => this.#added.set(job, { atMs: this.clock.nowMs(), onStart })) }
+  }
+
+  /** Resolves to the time that the callers take. All their jobs must be done soon after. */
+  async run(callers: number, jobsEach: number, step: (world: Busy) => Promise<unknown>): Promise<number> {
+    await this.clock.pass(10)
+    const startMs = this.clock.nowMs()
+    const call = async (): Promise<void> => {
+      for (let left = jobsEach; left > 0; left--) await step(this)
+    }
+    await this.clock.run(Promise.all(Array.from({ length: callers }, call)))
+    const tookMs = this.clock.nowMs() - startMs
+    await this.clock.pass(3 * PAUSE_MS)
+    const done = this.log.entries.flatMap(({ entry }) => entry!.rows.filter(([, state]) => state === 3))
+    expect([done.length, this.waitsMs.length]).toEqual([callers * jobsEach, callers * jobsEach])
+    return tookMs
+  }
+}
+
+describe('pacing', () => {
+  test('lets many jobs share an entry, and starts none later by more than a pause', async () => {
+    const [paced, plain] = [new Busy(true), new Busy(false)]
+    for (const world of [paced, plain]) await world.run(1, 400, () => world.addOne())
+    expect(paced.log.entries.length).toBeLessThan(plain.log.entries.length / 5)
+    expect(Math.max(...paced.waitsMs)).toBeLessThanOrEqual(Math.max(...plain.waitsMs) + PAUSE_MS)
+  })
+
+  test.for([1.5, 10])('does not delay jobs that arrive every %s ms', async (gapMs) => {
+    const [paced, plain] = [new Busy(true), new Busy(false)]
+    for (const world of [paced, plain])
+      await world.run(1, 100, () => world.addOne().then(() => world.clock.sleep(gapMs)))
+    expect(paced.waitsMs).toEqual(plain.waitsMs)
+  })
+
+  test.for([1, 8])('hardly slows %s callers that wait for their jobs', async (callers) => {
+    const awaitStart = async (world: Busy): Promise<void> => (await world.addOne()).started
+    const [pacedMs, plainMs] = [
+      await new Busy(true).run(callers, 1500, awaitStart),
+      await new Busy(false).run(callers, 1500, awaitStart),
+    ]
+    expect(pacedMs).toBeLessThan(1.15 * plainMs)
+  })
+
+  test('keeps no other request waiting', async () => {
+    const world = new Busy(true)
+    let [added, longestMs] = [0, 0]
+    await world.run(1, 400, async () => {
+      await world.addOne()
+      if (++added % 37 > 0) return
+      const askedMs = world.clock.nowMs()
+      const { counts } = await world.send({ op: 'counts' })
+      longestMs = Math.max(longestMs, world.clock.nowMs() - askedMs)
+      expect(counts.reduce((sum, count) => sum + count)).toBe(added)
+    })
+    expect(longestMs).toBeLessThan(3 * SYNC_MS)
+  })
+})
+
+describe('the early answer', () => {
+  test.for([
+    ['its id was free just before it', [['a', 5, 5]], true],
+    ['the service has yet to read an earlier record', [['a', 5, 4]], false],
+    ['the service has read past it, and may have removed another job with its id', [['a', 5, 6]], false],
+    [
+      'the unread records are its own',
+      [
+        ['a', 5, 5],
+        ['b', 6, 5],
+      ],
+      true,
+    ],
+    [
+      'one of those has its id',
+      [
+        ['a', 5, 5],
+        ['a', 6, 5],
+      ],
+      false,
+    ],
+    [
+      'another record is among them',
+      [
+        ['a', 5, 5],
+        ['b', 7, 5],
+      ],
+      false,
+    ],
+    ['it has no offset', [['a', -1, -1]], false],
+  ] as const)('to an add, if %s', ([, adds, isNew]) => {
+    const lone = new LoneAdds()
+    expect(adds.map(([id, offset, freeAt]) => lone.note(id, offset, freeAt)).at(-1)).toBe(isNew)
+  })
+
+  test('is not given for an id whose removal may be lost', async () => {
+    const world = new Script()
+    const job = world.add({ id: 'a' })
+    expect(await world.ask({ op: 'find', id: 'a' })).toBe(job)
+    expect([await world.ask({ op: 'freeAt', id: 'a' }), await world.ask({ op: 'freeAt', id: 'b' })]).toEqual([
+      -1,
+      job + 1,
+    ])
+    world.failAppends()
+    world.send({ op: 'remove', id: 'a', job }).catch(() => {})
+    await world.clock.pass(100)
+    expect(await world.ask({ op: 'freeAt', id: 'a' })).toBe(-1)
+  })
+
+  test('agrees with the queue on a real log', async () => {
+    const queue = await (await openLog(temporaryDirectory())).queue('jobs')
+    const taken = new Set<string>()
+    for (let step = 0; step < 300; step++) {
+      const id = `id ${(step * step) % 211}`
+      if (step % 7 === 0) await queue.topic.append(step, { key: id })
+      else expect(await queue.add(step, { id })).toEqual({ id, isNew: !taken.has(id) })
+      taken.add(id)
+    }
+    expect((await queue.counts()).waiting).toBe(taken.size)
+  })
+})
+
+test('while workers are behind, a verdict waits for their entry', async () => {
+  const world = new Script()
+  world.add(...jobsOf(10))
+  await world.take()
+  const job = world.add({ id: 'late' })
+  world.failAppends()
+  let verdicts: unknown
+  void world.poll({ parallel: 2, running: [0] })
+  void world.send({ op: 'areNew', offsets: [job] }).then((answer) => (verdicts = answer))
+  await world.clock.pass(1000)
+  expect(verdicts).toBeUndefined()
+  await world.clock.pass(30_000)
+  expect(verdicts).toEqual([true])
+})
+
+test('a worker whose jobs have started apart needs one entry to end them and to start the next', async () => {
+  const [jobs, parallel] = [3000, 50]
+  const queue = await (await openLog(temporaryDirectory())).queue<number>('jobs')
+  const added = await queue.addAll(Array.from({ length: jobs }, (_, input) => ({ input })))
+  const worker = queue.work(
+    (input) => {
+      if (input === 0) worker.parallel = parallel
+    },
+    { parallel: parallel - 1 },
+  )
+  await queue.result(added.at(-1)!.id)
+  expect((await queue.status()).seen - jobs).toBeLessThan((1.25 * jobs) / parallel)
+})
