@@ -2,7 +2,6 @@ import { threadId } from 'node:worker_threads'
 import { randomId, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
-import type { Ack } from '../append/ack.js'
 import type { HostPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage, pauseForStore } from '../client/outages.js'
@@ -84,7 +83,7 @@ export class QueueClient {
   }
 
   /** Rejects like `appended`. A lone caller of a plain log asks while its record is being synced. */
-  isNewOnceStored(id: string, appended: Promise<Ack>, signal: AbortSignal | undefined): Promise<boolean | undefined> {
+  isNewOnceStored(id: string, appended: Promise<{ offset: number }>, signal: AbortSignal | undefined): Promise<boolean | undefined> {
     let freeAt = -1
     const isLone = this.#storing++ === 0 && !this.client.isForwarded
     const onFree = (offset: number): void => {
@@ -92,7 +91,7 @@ export class QueueClient {
     }
     if (isLone) this.ask({ op: 'freeAt', id }).then(onFree, () => {})
     return new Promise((resolve, reject) => {
-      const onStored = ({ offset }: Ack): void => {
+      const onStored = ({ offset }: { offset: number }): void => {
         this.#storing--
         if (isLone && this.#lone.note(id, offset, freeAt)) resolve(true)
         else if (signal === undefined) this.#askIsNew(offset, resolve)
