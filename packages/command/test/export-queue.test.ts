@@ -152,10 +152,10 @@ test.each(['writable', 'read-only'])('an export of a %s log has each replaced jo
   expect(ingested.map(({ id, input }) => [id, input])).toEqual(expected)
 })
 
-test('an export fails if the queue has trimmed the records that tell which jobs were replaced', async () => {
+test('an export has a replaced job although the queue has trimmed its record', async () => {
   const queue = await (await openInlineLog()).queue('jobs')
   await queue.add('old', { id: 'a', afterMs: 3_600_000 })
-  const exported = exportDuring(queue, async (page) => {
+  const text = await exportDuring(queue, async (page) => {
     if (page > 0) return
     const { offset } = await queue.topic.append('first')
     await queue.add('new', { id: 'a', afterMs: 3_600_000, replace: true })
@@ -163,7 +163,7 @@ test('an export fails if the queue has trimmed the records that tell which jobs 
     await queue.clear('waiting')
     await untilPasses(async () => expect((await queue.topic.stats()).partitions[0].first).toBeGreaterThan(offset + 1))
   })
-  await expect(exported).rejects.toMatchObject({ message: expect.stringContaining('export again') })
+  expect(text.trimEnd().split('\n')).toEqual([expect.stringContaining('"new"')])
 })
 
 test("stats --watch counts a queue's jobs, and not its entries", async () => {

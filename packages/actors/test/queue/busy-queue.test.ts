@@ -188,3 +188,16 @@ test('a worker whose jobs have started apart needs one entry to end them and to 
   await queue.result(added.at(-1)!.id)
   expect((await queue.status()).seen - jobs).toBeLessThan((1.25 * jobs) / parallel)
 })
+
+test('a verdict waits only briefly for a worker that is blocked, also if another gets jobs meanwhile', async () => {
+  const world = new Script({ isPaced: true })
+  world.add({ id: 'first' })
+  await world.take()
+  await world.take({ worker: 2, parallel: 1 })
+  void world.poll({ worker: 2, parallel: 1 })
+  await world.configure({ keepMax: 5 })
+  for (const round of ['a', 'b']) {
+    const job = world.add(...jobsOf(10, round))
+    expect(await world.clock.run(world.send({ op: 'areNew', offsets: [job] }), 5 * PAUSE_MS)).toEqual([true])
+  }
+})

@@ -86,6 +86,20 @@ test('a hook hears of a timeout, and may retry or remove its own job', async () 
   expect(heard).toEqual(Array(2).fill(expect.stringContaining('HANDLER_TIMEOUT')))
 })
 
+test('a retry waits only seconds for a hook whose worker has closed', () =>
+  withTestKit(async ({ walrus, advance }) => {
+    const queue = await walrus.queue('jobs')
+    const onFailed = vi.fn(() => never)
+    const worker = queue.work(fail, { onFailed })
+    await queue.add('down', { id: 'a' })
+    await advance(100)
+    expect(onFailed).toHaveBeenCalledOnce()
+    await worker.close()
+    const retried = queue.retry('a')
+    await advance(6000)
+    expect([await retried, (await queue.get('a'))?.state]).toEqual([true, 'waiting'])
+  }))
+
 test('a redriven letter of a replacement replaces no unfinished job', async () => {
   const world = new ServiceWorld()
   const offsets = [world.add({ id: 'a' }), world.add({ id: 'a', replace: true, isRedriven: true })]

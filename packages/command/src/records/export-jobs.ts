@@ -88,42 +88,46 @@ async function* unfinishedJobs(
     yield jobs
     if (page.at(-1)!.job >= seen) break
   }
-  const { seen: end } = await queue.status({ signal })
-  const missing = new Set<string>()
-  for await (const id of replacedIds(queue, seen, end, signal)) if (!exported.has(id)) missing.add(id)
-  if (missing.size === 0) return
-  // In a read-only log, a page costs no more than one job.
-  for await (const page of queue.pages('unfinished', Number.POSITIVE_INFINITY, { signal, after: seen - 1 })) {
-    yield page.filter(({ record, isSuperseded }) => record !== null && !isSuperseded && missing.delete(record[0]))
-    if (missing.size === 0 || page.at(-1)!.job >= end) break
-  }
-  for (const id of missing) {
-    const job = await queue.sent(id, { signal })
-    if (job !== null && UNFINISHED.includes(job.state)) yield [job]
+  for (let from = seen; ; ) {
+    const { seen: end } = await queue.status({ signal })
+    const replaced = await replacedIds(queue, from, end, signal)
+    const missing = replaced && new Set(replaced.filter((id) => !exported.has(id)))
+    if (missing?.size === 0) return
+    // If those records are gone, the jobs' own headers tell, and the next round covers what has moved meanwhile.
+    const isMissing = ([id, , headers]: JobRecord): boolean =>
+      missing?.delete(id) ?? (replaces(headers) && exported.size < exported.add(id).size)
+    // In a read-only log, a page costs no more than one job.
+    for await (const page of queue.pages('unfinished', Number.POSITIVE_INFINITY, { signal, after: from - 1 })) {
+      yield page.filter(({ record, isSuperseded }) => record !== null && !isSuperseded && isMissing(record))
+      if (missing?.size === 0 || page.at(-1)!.job >= end) break
+    }
+    for (const id of missing ?? []) {
+      const job = await queue.sent(id, { signal })
+      if (job !== null && UNFINISHED.includes(job.state)) yield [job]
+    }
+    if (missing !== undefined) return
+    from = end
   }
 }
 
-/** Yields the ids of the records with `replace` between these offsets. */
-async function* replacedIds(
+/** The ids of the records with `replace` between these offsets. Undefined if some records are gone. */
+async function replacedIds(
   { topic }: JobQueue,
   from: number,
   to: number,
   signal: AbortSignal,
-): AsyncGenerator<string> {
-  const goneError = (cause?: unknown): WalrusError =>
-    new WalrusError(
-      'OFFSET_OUT_OF_RANGE',
-      `the export may lack jobs that were replaced meanwhile, because those records of queue ${topic.name} are gone; stop its workers, and export again`,
-      { cause },
-    )
+): Promise<string[] | undefined> {
+  const ids = new Set<string>()
   try {
     for await (const batch of to > from ? topic.read({ from, to, signal }) : []) {
-      if (batch.gap !== undefined) throw goneError()
-      for (const record of batch) if (replaces(record.packedHeaders) && record.keyText !== null) yield record.keyText
+      if (batch.gap !== undefined) return undefined
+      for (const record of batch) if (replaces(record.packedHeaders) && record.keyText !== null) ids.add(record.keyText)
     }
   } catch (error) {
-    throw systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE' ? goneError(error) : error
+    if (systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE') return undefined
+    throw error
   }
+  return [...ids]
 }
 
 function replaces(packed: Uint8Array | null): boolean {

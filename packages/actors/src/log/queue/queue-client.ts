@@ -83,7 +83,11 @@ export class QueueClient {
   }
 
   /** Rejects like `appended`. A lone caller of a plain log asks while its record is being synced. */
-  isNewOnceStored(id: string, appended: Promise<{ offset: number }>, signal: AbortSignal | undefined): Promise<boolean | undefined> {
+  isNewOnceStored(
+    id: string,
+    appended: Promise<{ offset: number }>,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean | undefined> {
     let freeAt = -1
     const isLone = this.#storing++ === 0 && !this.client.isForwarded
     const onFree = (offset: number): void => {

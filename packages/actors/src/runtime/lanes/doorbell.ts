@@ -71,7 +71,7 @@ export function isSleeping(words: Int32Array, at: number): boolean {
 }
 
 /**
- * Spins for about 125 µs, checking for work, because a thread that has just replied often gets the next request at once, and waking from
+ * Spins for 100 to 500 µs, checking for work, because a thread that has just replied often gets the next request at once, and waking from
  * sleep is slow. The spin must outlast the caller's wake-up and its next send, which take 30 to 50 µs each. A shorter spin would miss the
  * request, and only delay a caller on the same core. Only for threads that may block.
  */

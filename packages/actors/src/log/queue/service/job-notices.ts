@@ -75,11 +75,15 @@ export class JobNotices {
     }
   }
 
+  /** From then on, no retry waits. */
+  get awaitedUntilMs(): number {
+    return this.#wantedMs[HOOKED.indexOf(FAILED)] - HOOK_GRACE_MS + RETURN_MS
+  }
+
   /** Whether the job has failed, and a worker is yet to be given its notice. A retry would drop that. */
   isAwaited(job: number, nowMs: number): boolean {
     const { table, notices } = this.#store.state
-    const isWanted = this.#wantedMs[HOOKED.indexOf(FAILED)] - nowMs > HOOK_GRACE_MS - RETURN_MS
-    if (!isWanted || !this.#mayDeliver || !notices[FAILED].has(job)) return false
+    if (nowMs >= this.awaitedUntilMs || !this.#mayDeliver || !notices[FAILED].has(job)) return false
     return this.#holds.get(job)?.finishedMs !== table.double(table.slotOf(job), TIME_MS)
   }
 

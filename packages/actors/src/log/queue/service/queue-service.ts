@@ -263,7 +263,7 @@ export class QueueService {
   #answerEarly(verdicts: Call<'areNew'>[], inbox: readonly Item[]): void {
     const { isBehind } = this.#workers
     if (isBehind && inbox.some(isRoutine)) return
-    if (isBehind && this.#workers.isTakeDue && this.#pacer.maybeWait())
+    if (isBehind && inbox.length === 0 && this.#workers.isTakeDue && this.#pacer.maybeWait())
       this.#verdicts = verdicts.splice(0).concat(this.#verdicts)
     else for (const call of verdicts.splice(0)) this.#answerVerdict(call)
   }
@@ -362,8 +362,8 @@ export class QueueService {
     }
     store.finishCommit()
     this.#pacer.noteWritten()
-    // Jobs that were admitted meanwhile have yet to be handed out.
-    this.#isTurnDue ||= store.offered !== undefined
+    // Jobs that were admitted meanwhile have yet to be handed out, and verdicts may have waited for this entry.
+    this.#isTurnDue ||= store.offered !== undefined || this.#verdicts.length > 0
   }
 
   /** Answers the verdicts on jobs whose ids were free. Resolves to the number of those that must wait. */
@@ -584,7 +584,10 @@ export class QueueService {
   #setTimers(nowMs: number): void {
     const { clock, tickMs, pollMs } = this.#port
     const { state, room, lookup } = this.#store
-    this.#dueAlarm.set(Math.min(state.dueMs(nowMs), this.#workers.notices.dueMs))
+    const { notices } = this.#workers
+    this.#dueAlarm.set(
+      Math.min(state.dueMs(nowMs), notices.dueMs, this.#retries.length > 0 ? notices.awaitedUntilMs : NEVER),
+    )
     this.#expiryAlarm.set(this.#mayExpire ? state.expiryMs : Number.POSITIVE_INFINITY)
     const waits = this.#retries.length + this.#clears.length
     const isWaiting = waits > 0 || !this.#waits.isEmpty || (room.isShort && this.#workers.size > 0)
