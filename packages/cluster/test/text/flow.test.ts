@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { WalrusError } from '@walrus-log/core'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
 import { startListener } from '#cluster/text/listener.js'
 import { MemoryHandler } from '../support/memory-handler.js'
@@ -212,9 +212,13 @@ describe('the client listener', () => {
   it('treats a half-closed client as disconnected if its request stays unanswered for a long time', async () => {
     const handler = new MemoryHandler()
     let gone: Promise<void> | undefined
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    onTestFinished(() => void vi.useRealTimers())
-    const { connect } = await serve(handler)
+    // Fake timers would also count those of other code in this process.
+    const timers = new Map<() => void, number>()
+    const after = (ms: number, action: () => void) => {
+      timers.set(action, ms)
+      return { cancel: () => void timers.delete(action) }
+    }
+    const { connect } = await serve(handler, { machine: { ...thisMachine, after } })
     const client = connect()
     const isAsked = new Promise<void>((resolve) => {
       handler.put = (_topic, _payload, signal) => {
@@ -225,12 +229,12 @@ describe('the client listener', () => {
     })
     client.socket.end(frame('PUT t x'))
     await isAsked
-    // The FIN arrives after the request, at most one turn of the event loop later.
-    while (vi.getTimerCount() === 0) await new Promise((resolve) => setImmediate(resolve))
-    vi.advanceTimersByTime(10_000)
+    // The FIN arrives after the request.
+    while (timers.size === 0) await new Promise((resolve) => setImmediate(resolve))
+    expect([...timers.values()]).toEqual([10_000])
+    for (const action of [...timers.keys()]) action()
     await gone
     expect(await client.rest()).toEqual([])
-    vi.useRealTimers()
   })
 
   it('refuses connections over its limit with an error, and closes them', async () => {
