@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import type { Outcome } from '#actors/log/common/queue.js'
 import { LoneAdds } from '#actors/log/queue/lone-adds.js'
 import { PAUSE_MS } from '#actors/log/queue/service/entry-pacer.js'
+import { PACED_JOBS_IN_A_ROW } from '#actors/log/queue/service/queue-workers.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
 import { jobsOf, Script } from './script.js'
 import { grantsOf } from './service-world.js'
@@ -81,6 +82,32 @@ describe('pacing', () => {
       await new Busy(false).run(callers, 1500, awaitStart),
     ]
     expect(pacedMs).toBeLessThan(1.15 * plainMs)
+  })
+
+  test('gives the jobs of a pause to few workers, and those of a burst to all', async () => {
+    const world = new Script({ isPaced: true })
+    world.delayMs = (call) => (call === 'append' ? SYNC_MS / 2 : 0)
+    let granted: number[] = []
+    const work = async (worker: number): Promise<void> => {
+      for (let outcomes: Outcome[] = []; ; ) {
+        const taking = world.poll({ worker, parallel: 100, ending: outcomes.map(([job]) => job) })
+        const { sequence } = world
+        if (outcomes.length > 0) world.send({ op: 'report', worker, outcomes, progress: [] }).catch(() => {})
+        outcomes = grantsOf(await taking).map(([job]) => [job, sequence, 'done', 0, null])
+        if (outcomes.length > 0) granted.push(outcomes.length)
+      }
+    }
+    for (const worker of [1, 2, 3, 4]) work(worker).catch(() => {})
+    for (const job of jobsOf(400)) {
+      await world.clock.pass(SYNC_MS)
+      world.add(job)
+    }
+    await world.clock.pass(10 * PAUSE_MS)
+    expect([granted.reduce((sum, count) => sum + count), Math.max(...granted)]).toEqual([400, PACED_JOBS_IN_A_ROW])
+    granted = []
+    world.add(...jobsOf(12, 'burst'))
+    await world.clock.pass(PAUSE_MS)
+    expect(granted).toEqual([3, 3, 3, 3])
   })
 
   test('keeps no other request waiting', async () => {
@@ -200,4 +227,25 @@ test('a verdict waits only briefly for a worker that is blocked, also if another
     const job = world.add(...jobsOf(10, round))
     expect(await world.clock.run(world.send({ op: 'areNew', offsets: [job] }), 5 * PAUSE_MS)).toEqual([true])
   }
+})
+
+test('adds without an id wait for a worker in their thread that is behind, and share their requests', async () => {
+  const [callers, rounds] = [100, 15]
+  const queue = await (await openLog(temporaryDirectory())).queue<number>('jobs')
+  await queue.addAll(Array.from({ length: 200 * callers }, (_, input) => ({ input })))
+  const asked = vi.spyOn(queue.topic.parts.client.control, 'queue')
+  let started = 0
+  const worker = queue.work(() => void started++, { parallel: 10 })
+  await vi.waitUntil(() => started > 0, { interval: 1, timeout: 60_000 })
+  const call = async (): Promise<void> => {
+    for (let round = 0; round < rounds; round++) await queue.add(round)
+  }
+  await Promise.all(Array.from({ length: callers }, call))
+  const waits = (): number => asked.mock.calls.filter(([{ op }]) => op === 'areNew').length
+  const whileBehind = waits()
+  expect(whileBehind).toBeGreaterThanOrEqual(rounds)
+  expect(whileBehind).toBeLessThan((callers * rounds) / 10)
+  await worker.close()
+  await queue.add(0)
+  expect(waits()).toBe(whileBehind)
 })

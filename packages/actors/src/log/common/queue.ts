@@ -174,6 +174,8 @@ export interface TakeReply {
   isFirst: boolean
   /** Set by services that know `Blame`, and that do not withdraw a job for ever from workers that are all slow. That of 0.7.0 does neither. */
   knowsBlocks?: boolean | undefined
+  /** Set if it has jobs, and more still wait than all workers have slots. */
+  isBehind?: true
   /** Finished jobs for the worker's hooks, which another worker has run, or has not confirmed. */
   notices?: SentJob[] | undefined
 }

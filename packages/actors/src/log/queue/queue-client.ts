@@ -39,6 +39,9 @@ export class QueueClient {
   /** The calls of `isNewOnceStored` whose records are not acknowledged. */
   #storing = 0
   #unasked = 0
+  /** The last `TakeReply.isBehind` of this thread's workers. */
+  areWorkersBehind = false
+  #yielding: Promise<unknown> | undefined
   #indexing: Promise<unknown> | undefined
   /** Whether the queue had `JOBS_MAX` jobs at the last answer, and when it was last asked. */
   #isFull = false
@@ -204,14 +207,24 @@ export class QueueClient {
     throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
-  /** Call when a job has been added without `isNew`. Now and then it returns a promise, which keeps the caller from outrunning the service. */
+  /** Call when a job has been added without `isNew`. Now and then it returns a promise, which keeps the caller from outrunning the service or this thread's workers. */
   noteAdded(offset: number): Promise<unknown> | undefined {
+    if (this.areWorkersBehind && !this.client.isInCluster && !this.client.isClosed) return this.#yieldToWorkers()
     // A queue with fewer records cannot be full.
     const mayBeFull = offset >= JOBS_MAX && Math.abs(Date.now() - this.#askedMs) > TRUSTED_MS
     if ((++this.#unasked < UNASKED_MAX && !mayBeFull) || this.client.isClosed) return undefined
     const previous = this.#indexing
     this.#prompt()
     return previous
+  }
+
+  /** Waits like a verdict. The adds that are acknowledged together share the request. */
+  #yieldToWorkers(): Promise<unknown> {
+    const onAnswered = (): void => {
+      this.#yielding = undefined
+    }
+    this.#yielding ??= this.#areNew([]).then(onAnswered, onAnswered)
+    return this.#yielding
   }
 
   /** Call when an add has failed. Only a running service frees the space of expired jobs. */

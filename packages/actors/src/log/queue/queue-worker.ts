@@ -250,6 +250,7 @@ export class QueueWorker {
     this.#takeJobs().catch((error) => this.#end(error))
     await ended
     stopListening()
+    this.#service.areWorkersBehind = false
     this.#hooks?.close()
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
@@ -388,6 +389,7 @@ export class QueueWorker {
     const [turn, contender] = [this.#turn, this.#contender]
     this.#hasSuspects = hasSuspects
     this.#host.knowsBlocks = knowsBlocks === true
+    this.#service.areWorkersBehind = reply.isBehind === true
     for (const job of cancelled) this.#runs.get(job)?.abort('it was cancelled')
     for (const job of lost) this.#lose(job)
     if (isFirst) for (const run of this.#runs.values()) if (run.progress !== undefined) this.#noteProgress(run)

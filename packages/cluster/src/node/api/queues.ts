@@ -149,6 +149,7 @@ export class QueueApi implements Part {
     const stop = new AbortController()
     const services = new this.#Services!({
       clock: machine,
+      nowMs: () => machine.nowMs(),
       openLog: () => ReplicatedQueueLog.open(this.#options, queue),
       isGone: () => false,
       tickMs: QUEUE_TICK_MS,

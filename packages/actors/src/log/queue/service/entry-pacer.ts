@@ -62,15 +62,19 @@ export class EntryPacer {
     this.#writeMs += (Math.min(tookMs, STEP_MS) - this.#writeMs) / 16
   }
 
-  /** Call in each turn, after the new records have been read. */
-  advance(arrived: number): void {
-    if (!this.isPaused || this.#timer !== undefined) return
+  /** Call in each turn, after the new records have been read. Returns true if a pause has paid, and ends now. */
+  advance(arrived: number): boolean {
+    if (!this.isPaused || this.#timer !== undefined) return false
     const pays = this.#count(arrived, this.#port.nowMs!())
-    if (pays && this.#stepsLeft > 1) return this.#beginStep(1)
+    if (pays && this.#stepsLeft > 1) {
+      this.#beginStep(1)
+      return false
+    }
     this.#stepsLeft = 0
     this.#hasPaid = pays
     this.#failures = pays ? 0 : this.#failures + 1
     this.#skipsLeft = Math.min(Math.floor(2 ** (this.#failures - 3)), SKIPS_MAX)
+    return pays
   }
 
   /** Whether something may still wait for the next entry. That is allowed for one step after each, at whose end `onStep` is called. */

@@ -200,7 +200,7 @@ export class QueueService {
     store.updateRoom()
     workers.dropEndedEarly()
     if (!store.hasChanges && verdicts.length > 0) this.#answerEarly(verdicts, inbox)
-    this.#pacer.advance(store.arrived)
+    const isPaced = this.#pacer.advance(store.arrived)
     this.#isPutOff = verdicts.length === 0 && this.#pacer.isPaused && this.#mayPutOff(inbox)
     if (this.#isPutOff) {
       this.#inbox = inbox.concat(this.#inbox)
@@ -217,7 +217,7 @@ export class QueueService {
     // Otherwise the jobs that the outcomes push beyond a bound would need an entry of their own. Other answers may be about those jobs.
     if (this.#mayExpire && answers.length > 0 && answers.every(isReport)) state.expireOlder(nowMs)
     if (store.cleaner.isDue) await store.cleaner.clean()
-    if (this.#mayGrant) workers.grant(nowMs)
+    if (this.#mayGrant) workers.grant(nowMs, isPaced)
     // A delivery takes room like a start, but frees a hidden job.
     workers.deliverNotices(this.#isGranting && (room.allowsStarts || (state.hasHidden && !room.isExhausted)), nowMs)
     if (this.#retries.length > 0) this.#resumeRetries(nowMs)

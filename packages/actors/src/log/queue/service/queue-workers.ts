@@ -32,6 +32,8 @@ const UNCONFIRMED_BUSY_TICKS = 10
  * and only the next take returns that job.
  */
 const BUSY_TAKE_TICKS = 5
+/** Each worker that gets a job costs two requests and a wake-up, which is more than many empty jobs take. */
+export const PACED_JOBS_IN_A_ROW = 16
 /** How many workers that have left are remembered, because their last requests may arrive late. */
 const LEFT_MAX = 1024
 const NO_JOBS: readonly number[] = []
@@ -418,14 +420,16 @@ export class QueueWorkers {
     return best
   }
 
-  /** Hands out as many jobs as the limits allow. */
-  grant(nowMs: number): void {
+  /** Hands out as many jobs as the limits allow. After a pause in which jobs have kept arriving, a worker gets several in a row. */
+  grant(nowMs: number, isPaced: boolean): void {
     const { state } = this.#store
+    let last: Worker | undefined
     for (const isSuspect of state.hasSuspects ? [true, false] : [false]) {
       this.#hasSuspects = state.hasSuspects && state.mayStart(nowMs) && state.nextSuspect() >= 0
       while (state.mayStart(nowMs)) {
         const slot = isSuspect ? state.nextSuspect() : state.nextJob()
-        const worker = slot < 0 ? undefined : this.#freest(isSuspect)
+        if (slot < 0) break
+        const worker: Worker | undefined = last ?? this.#freest(isSuspect)
         if (worker === undefined) break
         const take = worker.take!
         const job = state.table.double(slot, NUMBER)
@@ -439,6 +443,8 @@ export class QueueWorkers {
         worker.grantedAt = worker.sequence
         worker.granted = take.granted
         worker.ticksSinceGrant = 0
+        const hasRoom: boolean = worker.jobs.size < worker.parallel && take.bytes < ANSWER_BYTES
+        last = isPaced && hasRoom && !isSuspect && take.granted.length < PACED_JOBS_IN_A_ROW ? worker : undefined
       }
     }
   }
@@ -469,6 +475,7 @@ export class QueueWorkers {
       // A `wake` may have gone to an earlier service, so the first take never waits.
       if (!hasNews && !isOver && !reply.isFirst) continue
       reply.hasSuspects = hasSuspects
+      if (granted.length > 0 && this.isBehind) reply.isBehind = true
       worker.take = undefined
       answered.push(take)
     }
