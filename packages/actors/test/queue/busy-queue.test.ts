@@ -110,6 +110,39 @@ describe('pacing', () => {
     expect(granted).toEqual([3, 3, 3, 3])
   })
 
+  test.for([
+    ['their tenant is at its limit', { concurrencyPerTenant: 1 }, 0],
+    ['long jobs hold all other slots', {}, 99],
+  ] as const)('does not pause before each of many jobs that start one by one, because %s', async ([, limits, held]) => {
+    const jobs = 40
+    const world = new Script({ isPaced: true })
+    world.delayMs = (call) => (call === 'append' ? SYNC_MS / 2 : 0)
+    world.beat()
+    await world.configure(limits)
+    if (held > 0) world.add(...jobsOf(held, 'long'))
+    const running = (await world.take({ parallel: 100 })).map(([job]) => job)
+    let isWorking = true
+    const addForLater = async (): Promise<void> => {
+      for (let index = 0; isWorking; index++) {
+        await world.clock.sleep(SYNC_MS)
+        world.add({ id: `later ${index}`, dueAt: Number.MAX_SAFE_INTEGER })
+      }
+    }
+    const work = async (): Promise<number> => {
+      const startMs = world.clock.nowMs()
+      world.add(...jobsOf(jobs).map((job) => ({ ...job, tenant: 'acme' })))
+      for (let outcomes: Outcome[] = [], started = 0; started < jobs; started += outcomes.length) {
+        const taking = world.poll({ parallel: 100, running, ending: outcomes.map(([job]) => job) })
+        if (outcomes.length > 0) void world.send({ op: 'report', worker: 1, outcomes, progress: [] })
+        outcomes = grantsOf(await taking).map(([job]) => [job, world.sequence, 'done', 0, null])
+      }
+      isWorking = false
+      return world.clock.nowMs() - startMs
+    }
+    const [tookMs] = await world.clock.run(Promise.all([work(), addForLater()]))
+    expect(tookMs).toBeLessThan(jobs * SYNC_MS + PAUSE_MS)
+  })
+
   test('keeps no other request waiting', async () => {
     const world = new Busy(true)
     let [added, longestMs] = [0, 0]
@@ -200,6 +233,17 @@ test('while workers are behind, a verdict waits for their entry', async () => {
   expect(verdicts).toBeUndefined()
   await world.clock.pass(30_000)
   expect(verdicts).toEqual([true])
+})
+
+test('a verdict does not wait for the outcome of its own job, which has passed the backlog', async () => {
+  const world = new Script({ isPaced: true })
+  world.add(...jobsOf(10))
+  const job = world.add({ id: 'urgent', priority: 1 })
+  expect((await world.take()).map(([granted]) => granted)).toEqual([job])
+  world.delayMs = () => 0
+  const askedMs = world.clock.nowMs()
+  const answeredMs = world.send({ op: 'areNew', offsets: [job] }).then(() => world.clock.nowMs())
+  expect(await world.clock.run(answeredMs)).toBe(askedMs)
 })
 
 test('a worker whose jobs have started apart needs one entry to end them and to start the next', async () => {

@@ -263,9 +263,15 @@ export class QueueService {
   #answerEarly(verdicts: Call<'areNew'>[], inbox: readonly Item[]): void {
     const { isBehind } = this.#workers
     if (isBehind && inbox.some(isRoutine)) return
-    if (isBehind && inbox.length === 0 && this.#workers.isTakeDue && this.#pacer.maybeWait())
-      this.#verdicts = verdicts.splice(0).concat(this.#verdicts)
+    const mayWait = isBehind && inbox.length === 0 && this.#workers.isTakeDue && !verdicts.some(this.#hasStarted)
+    if (mayWait && this.#pacer.maybeWait()) this.#verdicts = verdicts.splice(0).concat(this.#verdicts)
     else for (const call of verdicts.splice(0)) this.#answerVerdict(call)
+  }
+
+  /** Such a job has passed the backlog. If its `add` waited for the next entry, it could expire before its caller asks for the result. */
+  readonly #hasStarted = ({ request }: Call<'areNew'>): boolean => {
+    const { leases } = this.#store.state.table
+    return request.offsets.some((offset) => leases.has(offset))
   }
 
   /** Only workers are kept waiting, and only while the next entry can start all waiting jobs with room to spare. */

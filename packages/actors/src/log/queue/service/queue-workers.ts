@@ -104,6 +104,9 @@ export class QueueWorkers {
   readonly #withdrawals = new Map<number, number>()
   /** Whether the last `grant` has left a suspect that could start. */
   #hasSuspects = false
+  /** The jobs that were still running at the last `grant`, and whether it has left jobs only because their tenants were full. */
+  #stillRunning = 0
+  #hasHeldJobs = false
 
   constructor(
     store: { readonly state: QueueState },
@@ -127,9 +130,9 @@ export class QueueWorkers {
     return this.#workers.size
   }
 
-  /** Whether the waiting jobs would fill less than half of all slots. */
+  /** Whether the next entry is likely to start all waiting jobs, in less than half of the slots that it finds free. */
   get hasRoom(): boolean {
-    return 2 * this.#store.state.counts[WAITING] < this.#slots
+    return !this.#hasHeldJobs && 2 * this.#store.state.counts[WAITING] < this.#slots - this.#stillRunning
   }
 
   /** Whether more jobs wait than the workers have slots. */
@@ -424,6 +427,7 @@ export class QueueWorkers {
   grant(nowMs: number, isPaced: boolean): void {
     const { state } = this.#store
     let last: Worker | undefined
+    this.#stillRunning = state.counts[RUNNING]
     for (const isSuspect of state.hasSuspects ? [true, false] : [false]) {
       this.#hasSuspects = state.hasSuspects && state.mayStart(nowMs) && state.nextSuspect() >= 0
       while (state.mayStart(nowMs)) {
@@ -447,6 +451,7 @@ export class QueueWorkers {
         last = isPaced && hasRoom && !isSuspect && take.granted.length < PACED_JOBS_IN_A_ROW ? worker : undefined
       }
     }
+    this.#hasHeldJobs = state.counts[WAITING] > 0 && state.nextJob() < 0
   }
 
   /** Call after `grant`. A paused queue delivers notices too. */
