@@ -1,10 +1,12 @@
 // What a queue does while jobs keep arriving: it paces its entries, answers `isNew` early, and keeps its workers supplied.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { Outcome } from '#actors/log/common/queue.js'
+import { JobRun, type RunHost } from '#actors/log/queue/job-run.js'
 import { LoneAdds } from '#actors/log/queue/lone-adds.js'
 import { PAUSE_MS } from '#actors/log/queue/service/entry-pacer.js'
 import { PACED_JOBS_IN_A_ROW } from '#actors/log/queue/service/queue-workers.js'
+import { CODECS } from '#actors/log/values/codec.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
 import { jobsOf, Script } from './script.js'
 import { grantsOf } from './service-world.js'
@@ -17,9 +19,9 @@ class Busy extends Script {
   readonly waitsMs: number[] = []
   readonly #added = new Map<number, { atMs: number; onStart: () => void }>()
 
-  constructor(isPaced: boolean) {
+  constructor(isPaced: boolean, entryMs = SYNC_MS / 2) {
     super({ isPaced })
-    this.delayMs = (call) => (call === 'append' ? SYNC_MS / 2 : 0)
+    this.delayMs = (call) => (call === 'append' ? entryMs : 0)
     this.beat()
     this.#work().catch(() => {})
   }
@@ -35,6 +37,10 @@ class Busy extends Script {
         return [job, this.sequence, 'done', 0, null]
       })
     }
+  }
+
+  get added(): number {
+    return this.#added.size
   }
 
   /** Adds a job, and resolves to a wait for its start. */
@@ -66,6 +72,16 @@ describe('pacing', () => {
     for (const world of [paced, plain]) await world.run(1, 400, () => world.addOne())
     expect(paced.log.entries.length).toBeLessThan(plain.log.entries.length / 5)
     expect(Math.max(...paced.waitsMs)).toBeLessThanOrEqual(Math.max(...plain.waitsMs) + PAUSE_MS)
+  })
+
+  test('does not delay the jobs of a caller that awaits each result', async () => {
+    const [paced, plain] = [new Busy(true, SYNC_MS), new Busy(false, SYNC_MS)]
+    for (const world of [paced, plain])
+      await world.run(1, 200, async () => {
+        await world.addOne()
+        await world.send({ op: 'result', id: `job ${world.added - 1}`, caller: 1 })
+      })
+    expect(paced.waitsMs.map((ms) => ms.toFixed(3))).toEqual(plain.waitsMs.map((ms) => ms.toFixed(3)))
   })
 
   test.for([1.5, 10])('does not delay jobs that arrive every %s ms', async (gapMs) => {
@@ -293,3 +309,15 @@ test('adds without an id wait for a worker in their thread that is behind, and s
   await queue.add(0)
   expect(waits()).toBe(whileBehind)
 })
+
+test.for(Object.values(CODECS))(
+  'a result in $name has its own memory, so a cache keeps no pool alive',
+  async (codec) => {
+    const result = codec.name === 'bytes' ? Buffer.from('ok') : 'ok'
+    const [onOutcome, watch] = [vi.fn(), { begin: () => 0, look: () => 0, end: () => 0 }]
+    const host = { codec, options: {}, watch, handle: () => result, onOutcome } as unknown as RunHost
+    await new JobRun(host, [0, 0, 0, ['id', 0, null, null], 0], 1).call()
+    const [, kind, , note] = onOutcome.mock.calls[0]
+    expect([kind, ...new Uint8Array(note.buffer)]).toEqual(['done', ...codec.encode(result)])
+  },
+)

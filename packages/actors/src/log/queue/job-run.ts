@@ -320,7 +320,8 @@ function encodeResult(codec: ValueCodec, result: unknown): Uint8Array {
     const message = `the handler has finished, but its result does not fit the codec '${codec.name}'; return plain data, or nothing`
     throw new WalrusError('INVALID_ARGUMENT', message, { cause })
   }
-  if (bytes.length <= RESULT_BYTES_MAX) return codec.name === 'bytes' ? Buffer.from(bytes) : bytes
+  // A slice of `Buffer`'s pool would be cloned with the whole pool, which the service's cache would then keep. A `Buffer` is packed faster.
+  if (bytes.length <= RESULT_BYTES_MAX) return Buffer.from(new Uint8Array(bytes).buffer)
   const message = `the job's result has ${bytes.length} bytes, and the limit is ${RESULT_BYTES_MAX}; store it elsewhere, and return where`
   throw new WalrusError('RECORD_TOO_LARGE', message)
 }

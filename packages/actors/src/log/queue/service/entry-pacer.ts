@@ -43,11 +43,15 @@ export class EntryPacer {
     return this.#stepsLeft > 0
   }
 
-  /** Call before an entry is written. It may begin a pause. */
-  noteEntry(arrived: number): void {
+  /**
+   * Call before an entry is written. It may begin a pause, unless a result `isAwaited`. Nothing is put off then, so a pause would only cost the
+   * entry's offer.
+   */
+  noteEntry(arrived: number, isAwaited: boolean): void {
     const nowMs = this.#port.nowMs?.()
     if (nowMs === undefined) return
     this.#entryMs = nowMs
+    if (isAwaited) return this.#endPause()
     const isRecent = nowMs - this.#countedMs < PAUSE_MS
     if (this.isPaused || (isRecent && !this.#hasPaid)) return
     if (this.#count(arrived, nowMs) ? --this.#skipsLeft < 0 : isRecent) this.#beginStep(2)
@@ -101,6 +105,13 @@ export class EntryPacer {
       this.#timer = undefined
       this.#onStep()
     })
+  }
+
+  #endPause(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#stepsLeft = 0
+    this.#hasPaid = false
   }
 
   cancel(): void {

@@ -167,7 +167,7 @@ export class QueueService {
           continue
         }
         for (let parts = 0; parts < EXTRA_PARTS_MAX && this.#store.isCheckpointBehind; parts++)
-          await this.#commit([], undefined, clock.dateMs())
+          await this.#commit([], undefined, false, clock.dateMs())
         if (this.#isTurnDue || this.#store.hasWork || this.#store.room.isStale) continue
         // A full index waits for room instead.
         const cancel = this.#store.isFull ? undefined : log.watch(this.#store.seen, this.#requestTurn)
@@ -227,7 +227,7 @@ export class QueueService {
     const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
     // Without room, the only changes are duplicates and returned jobs, which a successor would find too.
     if (!room.isExhausted && (store.hasChanges || store.isCommitDue || isOfferStale))
-      await this.#commit(takes, offered, nowMs)
+      await this.#commit(takes, offered, finished.length > 0, nowMs)
     assert(!store.hasChanges || room.isExhausted, 'nothing is answered before it is durable')
     const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
     for (const { call, reply, noticed } of takes) {
@@ -344,10 +344,10 @@ export class QueueService {
   }
 
   /** Writes the turn's entry. Meanwhile it reads the granted jobs, and answers what does not depend on the entry. */
-  async #commit(takes: Take[], offered: Take | undefined, nowMs: number): Promise<void> {
+  async #commit(takes: Take[], offered: Take | undefined, hasResults: boolean, nowMs: number): Promise<void> {
     const store = this.#store
     let isWritten = false
-    this.#pacer.noteEntry(store.arrived)
+    this.#pacer.noteEntry(store.arrived, hasResults || !this.#waits.isEmpty)
     // After a crash, the job that had an offer would count as started.
     const written = store.commit(this.#mayGrant && !this.#pacer.isPaused ? this.#workers.offer(nowMs) : null)
     const onSettled = (): void => {
