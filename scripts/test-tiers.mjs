@@ -29,7 +29,7 @@ export const NEEDS = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'a build of the last release': below(`${CLUSTER}/released`, 'revised-jobs shared upgrade wal'),
+  'a build of the last release': below(`${CLUSTER}/released`, 'busy-queue revised-jobs shared upgrade wal'),
   'a build without queues': [`${CLUSTER}/released/queues`],
 }
 
