@@ -70,39 +70,6 @@ export type InboxValue = [method: string, args: unknown[], mark: DeduplicationKe
 /** The answers to one sender, as a flat list of `call, isRefusal, encoded value`. */
 export type RelayedAnswers = (number | boolean | Uint8Array)[]
 
-const [ARRAY_32, FLOAT_64, FALSE, TRUE, BIN_8, BIN_32] = [0xdd, 0xcb, 0xc2, 0xc3, 0xc4, 0xc6]
-
-/** Writes msgpack, because `pack` is slow for binary values. The result has its own buffer, since a message between threads clones all of that. */
-export function packAnswers(answers: RelayedAnswers): Uint8Array {
-  let length = 1 + 4
-  for (let index = 2; index < answers.length; index += 3) {
-    const valueBytes = (answers[index] as Uint8Array).length
-    length += 1 + 8 + 1 + (valueBytes <= 0xff ? 1 + 1 : 1 + 4) + valueBytes
-  }
-  const bytes = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer)
-  const view = new DataView(bytes.buffer)
-  bytes[0] = ARRAY_32
-  view.setUint32(1, answers.length)
-  for (let index = 0, at = 1 + 4; index < answers.length; index += 3) {
-    const value = answers[index + 2] as Uint8Array
-    bytes[at++] = FLOAT_64
-    view.setFloat64(at, answers[index] as number)
-    at += 8
-    bytes[at++] = answers[index + 1] ? TRUE : FALSE
-    if (value.length <= 0xff) {
-      bytes[at++] = BIN_8
-      bytes[at++] = value.length
-    } else {
-      bytes[at++] = BIN_32
-      view.setUint32(at, value.length)
-      at += 4
-    }
-    bytes.set(value, at)
-    at += value.length
-  }
-  return bytes
-}
-
 /** A message on the shard's side. */
 export class EntityMessage {
   readonly key: string

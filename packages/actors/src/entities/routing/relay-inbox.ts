@@ -3,7 +3,7 @@
 import { backoffMs } from '@walrus-log/core'
 import type { Parcel } from '../../log/common/relay.js'
 import { decodeRelayedBatch, type RelayedMessage } from '../../log/common/relayed-messages.js'
-import { unpack } from '../../log/values/msgpack.js'
+import { pack, unpack } from '../../log/values/msgpack.js'
 import { inNoContext } from '../../runtime/async-context.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
 import { queueMicrotask } from '../../runtime/timers.js'
@@ -13,7 +13,7 @@ import type { EntityRelay } from '../storage/entity-log.js'
 import type { AnswerHeaders } from '../storage/entity-state.js'
 import type { KeyEntry } from '../storage/entry.js'
 import type { PartitionStore } from '../storage/partition-store.js'
-import { type EntityMessage, type InboxHeaders, messageOfInbox, packAnswers, type RelayedAnswers } from './messages.js'
+import { type EntityMessage, type InboxHeaders, messageOfInbox, type RelayedAnswers } from './messages.js'
 import { RelaySession } from './relay-session.js'
 
 /** A larger answer goes through the log. */
@@ -186,8 +186,9 @@ export class RelayInbox {
     const session = this.#session
     const { store } = this.#options
     const parcels: Parcel[] = []
+    // Copied, because a view would be cloned with all of its buffer.
     for (const [sender, { answers, isProven }] of this.#outbox)
-      parcels.push([sender, answers && packAnswers(answers), isProven])
+      parcels.push([sender, answers && new Uint8Array(pack(answers, 'answers')), isProven])
     const bytes = this.#outboxBytes
     this.#outbox.clear()
     this.#outboxBytes = 0

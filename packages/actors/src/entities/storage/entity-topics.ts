@@ -30,7 +30,6 @@ import {
   type SoleWriter,
   type StoredBatch,
 } from './entity-log.js'
-import { encodeNumberHeaders } from './number-headers.js'
 
 /** The default number of partitions. More partitions need more syncs, and fewer leave cores idle. */
 const PARTITIONS = 4
@@ -238,14 +237,13 @@ class ProducerWriter implements SoleWriter {
     try {
       for (let index = 0; index < records.length; index++) {
         const { key, headers, values } = records[index]
-        const sequence = this.#sequenceNext
+        const options = { key, headers: headers && this.#encoded(headers), sequence: this.#sequenceNext }
         const isLast = index === records.length - 1
         this.#sequenceNext += values.length
         // Sequences allow no gaps, so the last acknowledgement covers all records.
-        if (values.length > 1 || isLast || !this.#maybeSend(records[index], sequence)) {
-          const options = { key, headers: headers && this.#encoded(headers), sequence }
-          last = values.length > 1 ? producer.appendBatch(values, options) : producer.append(values[0], options)
-        } else last = undefined
+        if (values.length > 1) last = producer.appendBatch(values, options)
+        else if (isLast || !producer.sendWithoutYielding(values[0], options)) last = producer.append(values[0], options)
+        else last = undefined
         if (!isLast) last?.catch(ignore)
         this.#maybeEndBatch((values[0]?.length ?? 0) + (key?.length ?? 0))
       }
@@ -261,12 +259,6 @@ class ProducerWriter implements SoleWriter {
 
   async close(): Promise<void> {
     await this.#producer.close().catch(ignore)
-  }
-
-  /** Returns false if the record has to wait. Otherwise it has been copied, so its headers need no memory of their own. */
-  #maybeSend({ key, headers: given, values }: NewRecords, sequence: number): boolean {
-    const headers = given && (encodeNumberHeaders(given) ?? this.#encoded(given))
-    return this.#producer.sendWithoutYielding(values[0], { key, headers, sequence })
   }
 
   #encoded(given: Headers): Headers {
