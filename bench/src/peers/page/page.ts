@@ -37,7 +37,7 @@ This page explains the [README's table](../../README.md#performance). [\`npm run
 along with [all tables, settings and other plots](${plots}/${TABLES_FILE}).
 
 Rely on the ratios, because absolute numbers depend on the machine. Each round measures all peers within minutes of each other, and a ratio
-is the median over the rounds.`
+is the median over the rounds. This machine's disk is fast, and all code is warm; see also [slow syncs and cold processes](benchmarks-features.md#slow-syncs-and-cold-processes).`
 
 function machineSection(results: Results): string {
   const { machine, settings } = results
