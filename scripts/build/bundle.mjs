@@ -23,6 +23,7 @@ const CHUNKED_ENTRIES = [
   'walrus/system-thread.js',
   'log/read/scan-task.js',
   'entities/runner.actor.js',
+  'walrus/job.actor.js',
   'log/host/services/queues.actor.js',
   'log/schedule/scheduler.js',
   'log/common/schedule.js',

@@ -177,12 +177,15 @@ export type {
   JobCounts,
   JobHandler,
   JobInfo,
+  JobModule,
   JobOptions,
   JobSchedule,
   JobsOptions,
   ListJobsOptions,
   QueueOptions,
   ReplaceOptions,
+  WorkContext,
+  WorkHandler,
   WorkOptions,
 } from './log/queue/queue-options.js'
 export type { QueueWorker } from './log/queue/queue-worker.js'

@@ -1,11 +1,11 @@
 import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX } from '../runtime/memory/layout.js'
 import * as z from '../runtime/schema.js'
+import { type HeapLimits, heapLimits } from '../runtime/threads/heap-limits.js'
 import type { OnActorSystemEvent } from './events.js'
 import { ARENA_BYTES_DEFAULT } from './transport/actor-memory.js'
 import { THREADS_MAX } from './transport/layout.js'
 
 const MEMORY_BYTES_MIN = 32 * ARENA_CHUNK_BYTES
-const megabytes = z.later(() => z.number().check(z.minimum(1)))
 
 /** Options for the threads and memory of actors. */
 export type LogActorsOptions = {
@@ -30,29 +30,11 @@ export type LogActorsOptions = {
   polling?: boolean | undefined
 }
 
-type HeapLimits = {
-  /** Limit on the main heap, in MB. Default: Node's. */
-  maxOldGenerationSizeMb?: number | undefined
-  /** Limit on the heap for recently created objects, in MB. Default: Node's. */
-  maxYoungGenerationSizeMb?: number | undefined
-  /** Size of the memory for generated code, in MB. Default: Node's. */
-  codeRangeSizeMb?: number | undefined
-  /** Limit on the thread's stack, in MB. Default: Node's. */
-  stackSizeMb?: number | undefined
-}
-
 export const logActorsOptions = z.later(() =>
   z.optionsOf<LogActorsOptions>()({
     sharedThreadsMax: z.optional(z.whole(1, THREADS_MAX - 1)),
     memoryBytes: z._default(z.whole(MEMORY_BYTES_MIN, ARENA_CHUNKS_MAX * ARENA_CHUNK_BYTES), ARENA_BYTES_DEFAULT),
-    resourceLimits: z.optional(
-      z.optionsOf<HeapLimits>()({
-        maxOldGenerationSizeMb: z.optional(megabytes()),
-        maxYoungGenerationSizeMb: z.optional(megabytes()),
-        codeRangeSizeMb: z.optional(megabytes()),
-        stackSizeMb: z.optional(megabytes()),
-      }),
-    ),
+    resourceLimits: z.optional(heapLimits()),
     blockedMs: z._default(z.number().check(z.minimum(10)), 5_000),
     polling: z._default(z.boolean(), true),
   }),

@@ -220,7 +220,13 @@ export class OpenWalrus extends Walrus {
   async queue<In, Out>(name: string, options: QueueOptions = {}): Promise<JobQueue<In, Out>> {
     this.#client.requireAccepting()
     const { JobQueue } = await loadLater(() => import('../log/queue/job-queue.js'))
-    return JobQueue.open((settings) => this.topic<In>(name, settings), name, options, this.isReadOnly)
+    return JobQueue.open((settings) => this.topic<In>(name, settings), name, options, this.isReadOnly, {
+      walrus: this,
+      openThreads: async (spec) => {
+        const [{ JobThreads }] = await Promise.all([loadLater(() => import('./job-threads.js')), this.#actors.system()])
+        return new JobThreads(this.#actors.kernel, spec)
+      },
+    })
   }
 
   async transaction<Result>(

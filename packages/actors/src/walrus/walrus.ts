@@ -337,3 +337,10 @@ declare module '../system/kernel/context-types.js' {
     readonly walrus: Walrus
   }
 }
+
+declare module '../log/queue/queue-options.js' {
+  interface WorkContextParts {
+    /** The queue's log. On a job's own thread, it is like an actor's `context.walrus`. */
+    readonly walrus: Walrus
+  }
+}

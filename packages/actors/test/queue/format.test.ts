@@ -71,7 +71,7 @@ test("a checkpoint's row has the specified bytes", () => {
   table.setState(slot, DELAYED, 2, TIME_MS)
   table.setDouble(slot, RECORD_AT, 9)
   table.setDouble(slot, NOTE_AT, 10)
-  table.setNoteBytes(slot, 5)
+  table.setNote(slot, 5, false)
   table.setInt(slot, TRIES, 3)
   const [rows, tenants] = table.dump(0)
   expect([hex(rows), tenants]).toEqual([ROW, [[1, 'acme']]])

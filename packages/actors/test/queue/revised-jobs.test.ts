@@ -9,6 +9,11 @@ const USES: Record<string, (walrus: Walrus) => Promise<unknown>> = {
   remove: async (walrus) => (await walrus.queue('jobs')).remove('job'),
   overlap: async (walrus) => (await walrus.queue('jobs')).add(2, { id: 'tick', everyMs: 60_000, overlap: 'skip' }),
   keepFailedMax: (walrus) => walrus.queue('jobs', { keepFailedMax: 1 }),
+  save: async (walrus) => {
+    const queue = await walrus.queue('jobs')
+    queue.work((_input, { save }) => save(1))
+    await queue.result('job')
+  },
   'remove in another thread': (walrus) => new TestThread('queue-remover', { handle: walrus.handle() }).next(),
 }
 

@@ -1,5 +1,12 @@
 import { expectTypeOf, test } from 'vitest'
-import { type AddedJob, type JobInfo, withTestKit } from '#actors/index.js'
+import {
+  type AddedJob,
+  type JobContext,
+  type JobHandler,
+  type JobInfo,
+  type WorkContext,
+  withTestKit,
+} from '#actors/index.js'
 
 // `npm run types` checks these.
 
@@ -27,6 +34,32 @@ test("a queue's types flow from the input to the result", () =>
     expectTypeOf((await walrus.queue('untyped')).result).returns.resolves.toBeAny()
 
     void (() => {
+      const url = new URL('./render.js', import.meta.url)
+      reports.work<{ default: (input: Report, context: WorkContext<string[]>) => Promise<number> }>(url)
+      reports.work(url, { onDone: ({ result }) => expectTypeOf(result).toEqualTypeOf<number>() })
+      // @ts-expect-error: the module wants another input
+      reports.work<{ default: (input: string) => number }>(url)
+      // @ts-expect-error: the module returns another result
+      reports.work<{ default: (input: Report) => string }>(url)
+      reports.work<number>(async (_input, { saved = 0, save, walrus }) => {
+        await walrus.topic('pages')
+        // @ts-expect-error: the state has the wrong type
+        await save('last')
+        return saved
+      })
+      // A context that is built by hand needs only what 0.7.0 had.
+      const handle: JobHandler<Report, number> = (_input, { attempt }) => attempt
+      const { signal } = new AbortController()
+      const context: JobContext = {
+        id: 'a',
+        tenant: undefined,
+        attempt: 1,
+        signal,
+        progress() {},
+        postpone: () => 0 as never,
+      }
+      void handle({ month: 'May' }, context)
+      reports.work(handle)
       // @ts-expect-error: the input has the wrong type
       void reports.add({ month: 5 })
       // @ts-expect-error: so has this one

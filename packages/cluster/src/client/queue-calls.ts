@@ -1,4 +1,4 @@
-import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import { isFeatureRequest, isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import { type Clock, type Remote, systemErrorCode, type Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
 import { needsRelease } from '../metadata/features.js'
@@ -131,7 +131,7 @@ export class QueueCalls {
     const { op, topic, createdMs } = request
     const options = { what: `a call of queue ${topic}`, isChange: isQueueChange(request), timeoutMs }
     const attempt: Attempt = (leader, _key, features, via) =>
-      op === 'useRevisions' && !features.includes('revised-jobs')
+      isFeatureRequest(request) && !features.includes('revised-jobs')
         ? Promise.reject(tooOldError(needsRelease('revised-jobs'), undefined))
         : needingQueues(send(leader, via), features)
     // A heartbeat must not wait behind records.

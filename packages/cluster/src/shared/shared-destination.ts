@@ -1,6 +1,11 @@
 import type { Attendance, Destination, DistantMember, DistantPartition, ProducedBatch } from '@walrus-log/actors'
 import type { BeforeSend } from '@walrus-log/actors/internal/log/common/destination.js'
-import { isQueueChange, isQueuePoll, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import {
+  isFeatureRequest,
+  isQueueChange,
+  isQueuePoll,
+  type QueueRequest,
+} from '@walrus-log/actors/internal/log/common/queue.js'
 import { REPEAT_MS_MAX, SCHEDULE_REMEDY } from '@walrus-log/actors/internal/log/common/schedule.js'
 import { STORE_FENCED } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import {
@@ -206,7 +211,7 @@ export function sharedDestination(given: SharedDestinationOptions): Destination 
       const what = `a call of queue ${request.topic}`
       const options = isQueuePoll(request) ? NO_TIMEOUT : isQueueChange(request) ? repeatable(what) : { what }
       return client.repeat(options, ({ calls, version }) =>
-        request.op === 'useRevisions' && version < FEATURE_VERSIONS['revised-jobs']
+        isFeatureRequest(request) && version < FEATURE_VERSIONS['revised-jobs']
           ? Promise.reject(needsUpgradeError('revised-jobs'))
           : calls.ask(undefined, 'queue', request),
       )

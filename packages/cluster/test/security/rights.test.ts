@@ -63,7 +63,7 @@ describe('authorization', () => {
     }
     expect(await allowed({ produce: ['jobs'] })).toBe('settings clock areNew freeAt cancel find remove useRevisions')
     expect(await allowed({ consume: ['jobs'] })).toBe(
-      'settings clock take report wake beat withdraw leave get result forget counts status list failures',
+      'settings clock take report save useSaves wake beat withdraw leave get result forget counts status list failures',
     )
     expect(await allowed({ admin: ['jobs'] })).toBe(Object.keys(QUEUE_RIGHTS).join(' '))
     expect(await allowed({ admin: ['other'], group: ['*'], operate: true })).toBe('')

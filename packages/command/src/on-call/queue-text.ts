@@ -97,13 +97,14 @@ export function failuresLines({ count: all, groups }: QueueFailures, limit: numb
 }
 
 export function jobLines(job: ShownJob, place: Place): string[] {
-  const { id, state, attempts, tenant, priority, progress, result, error, stack, durationMs } = job
+  const { id, state, attempts, tenant, priority, progress, saved, result, error, stack, durationMs } = job
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : timeText(ms))
   const facts = {
     ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, error, attempts },
     ...{ duration: durationMs === undefined ? undefined : durationText(durationMs), tenant, priority },
     ...{ added: time(job.addedAt), due: time(job.dueAt), started: time(job.startedAt), finished: time(job.finishedAt) },
-    ...{ input: inputText(job), progress: progress && shownText(progress), result: result && shownText(result) },
+    ...{ input: inputText(job), progress: progress && shownText(progress) },
+    ...{ saved: saved && shownText(saved), result: result && shownText(result) },
     damaged: job.isDamaged && withPlace("yes; run 'walrus verify'", place),
   }
   const line = (name: string, value: unknown): string => printable(`${name.padEnd(10)}${value}`)

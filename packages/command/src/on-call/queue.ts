@@ -118,7 +118,7 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   })
     .option('--tenant <name>', 'only those of this tenant')
     .option('--limit <number>', 'show at most this many groups; --json has them all', parseCount, 10)
-  add('get', 'show a job, with its input, progress, result, error and stack', JOB, async (options, queue, id) => {
+  add('get', 'show a job, with its input, progress, saved state, result and error', JOB, async (options, queue, id) => {
     const job = await perform('job', { queue, id, lengthMax: UNLIMITED_LENGTH }, options, opening)
     if (job !== null) return { json: { queue, job }, lines: jobLines(job, options) }
     return failed({ queue, job }, `${queue} has no job ${id}; it may have expired, or been removed`)

@@ -43,12 +43,13 @@ export async function exportJobs(
     )
   const print = options.format === 'csv' ? recordAsCsv : recordAsNdjson
   if (options.format === 'csv') await stdout.write(`${JOBS_CSV_HEADER}\n`)
-  let [lost, cancelling, tried, left] = [0, 0, 0, options.limit ?? Number.POSITIVE_INFINITY]
+  let [lost, cancelling, tried, saving, left] = [0, 0, 0, 0, options.limit ?? Number.POSITIVE_INFINITY]
   for await (const page of unfinishedJobs(queue, seen, left, signal)) {
     const listed = page.slice(0, left)
     const jobs = listed.filter(({ isCancelling }) => !isCancelling)
     cancelling += listed.length - jobs.length
     tried += jobs.filter(({ state, attempts }) => attempts > Number(state === 'running')).length
+    saving += jobs.filter(({ saved }) => saved !== undefined).length
     const lines = jobs.flatMap((job) =>
       job.record === null ? [] : print(recordOf(job, job.record, codec), codec, true),
     )
@@ -63,6 +64,10 @@ export async function exportJobs(
   if (tried > 0)
     stderr.line(
       `left out the failed attempts of ${counted(tried, 'job')} of queue ${name}; they begin again with the first`,
+    )
+  if (saving > 0)
+    stderr.line(
+      `left out the saved states of ${counted(saving, 'job')} of queue ${name}; they start from the beginning`,
     )
   for (const note of [...settingsNotes(name, settings), ...(await scheduleNotes(queue, options, signal))])
     stderr.line(note)

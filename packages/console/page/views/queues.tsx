@@ -394,10 +394,11 @@ export function QueueView({ topic = '', state: given = '', tenant, after = '' }:
 }
 
 function Job({ job }: { job: ShownJob }): JSX.Element {
-  const { state, attempts, tenant, priority, input, progress, result, error, stack, startedAt, durationMs } = job
+  const { state, attempts, tenant, priority, input, progress, saved, result, error, stack, startedAt, durationMs } = job
   const time = (ms: number | undefined): JSX.Element | false => ms !== undefined && <Time ms={ms} />
   const values = {
     Progress: progress,
+    'Saved state': saved,
     Result: result,
     Stack: stack !== undefined && ({ form: 'text', text: stack } as const),
   }

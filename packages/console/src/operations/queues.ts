@@ -104,7 +104,7 @@ const listJobs = operation(
       const showing = page.map((sent) => {
         const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
         const [id = '', , , input] = sent.record ?? []
-        for (const part of [input, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
+        for (const part of [input, sent.saved, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
           left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
         idsLeft -= id.length
         last = sent.job

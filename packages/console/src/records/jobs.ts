@@ -15,7 +15,7 @@ export async function showJob(
   decode: Decode | undefined,
   lengthMax = PREVIEW_LENGTH,
 ): Promise<ShownJob> {
-  const { input, progress, result, error, stack, ...facts } = stored.info
+  const { input, progress, saved, result, error, stack, ...facts } = stored.info
   const { codec } = topic.config
   const show = (bytes: Uint8Array | null, value: unknown): Shown | null =>
     bytes !== null && value === undefined ? showBytes(bytes, lengthMax) : showStored({ bytes, value }, codec, lengthMax)
@@ -25,6 +25,7 @@ export async function showJob(
     ...(stored.durationMs !== undefined && { durationMs: stored.durationMs }),
     input: await showDecoded(decoderFor(decode, topic), record, show(record.bytes, input), lengthMax),
     ...(progress !== undefined && { progress: showValue(progress, lengthMax) }),
+    ...(saved !== undefined && { saved: showValue(saved, lengthMax) }),
     ...(stored.result !== null && { result: show(stored.result, result) }),
     ...(error !== undefined && { error: cutError(error, lengthMax) }),
     ...(stack !== undefined && lengthMax > PREVIEW_LENGTH && { stack }),

@@ -45,11 +45,13 @@ export interface ShownRecord {
 }
 
 /** A job as plain data. Its error is truncated like its values, and a preview has no stack. */
-export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'result'> {
+export interface ShownJob extends Omit<JobInfo, 'input' | 'progress' | 'saved' | 'result'> {
   /** Null if the job has no input, or its record is damaged. */
   input: Shown | null
   /** The last progress, while it runs. A read-only log does not know it. */
   progress?: Shown | undefined
+  /** The state that it has last saved. */
+  saved?: Shown | undefined
   /** The handler's result, if it has returned one. */
   result?: Shown | null | undefined
   /** How long the last attempt of a finished job took, if that is known. */

@@ -1,6 +1,6 @@
 // A queue's requests and answers, and what its service needs from a host or node. Property names and the order of tuples are wire format.
 //
-//   worker:    `take`, one at a time, and `report`, one at a time; `wake` ends a take; `leave` is its last request
+//   worker:    `take`, one at a time, and `report`, one at a time; `save`, one at a time for each job; `wake` ends a take; `leave` is its last request
 //   its relay: `beat`, one at a time, and `withdraw`; see `worker-relay.ts`
 //
 // Every request is safe to repeat. A job's *number* is the offset at which it was added.
@@ -48,6 +48,11 @@ export const LONG_BLOCK_MS = 5000
 export const PRIORITY_MAX = 100
 export const RESULT_BYTES_MAX = 1024 * 1024
 export const PROGRESS_BYTES_MAX = 1024
+export const SAVED_BYTES_MAX = 16 * 1024
+/** A hundred years. */
+export const DELAY_MS_MAX = 100 * 365 * 86_400_000
+export const DELAY_WORDS = `a number of milliseconds from 0 to ${DELAY_MS_MAX}`
+export const isDelay = (ms: unknown): ms is number => typeof ms === 'number' && ms >= 0 && ms <= DELAY_MS_MAX
 /** The limit on a worker's `parallel`, and on the jobs that one request names, lists or clears. */
 export const REQUEST_JOBS_MAX = 10_000
 /** With so many jobs, finished ones included, `add` is refused. */
@@ -83,8 +88,8 @@ export interface QueueSettings {
 /** Names one outcome of a job, for which a hook is to be called. */
 export type Notice = [job: number, finishedMs: number]
 
-/** A job's result in the topic's codec, or its last error. */
-export type JobNote = Uint8Array | [error: string, stack: string | null] | null
+/** A job's result in the topic's codec, or its last error. Only a stored note has `saved`, and its error is then empty if it has none. */
+export type JobNote = Uint8Array | [error: string, stack: string | null, saved?: Uint8Array] | null
 
 export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | null, value: Uint8Array | null]
 
@@ -92,7 +97,14 @@ export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | 
  * One start of a job. `record` is null if it is damaged. The outcome repeats `mark`, which is derived from the job's id: if the log loses its end, an
  * offer can give another job the same number and lease.
  */
-export type Grant = [job: number, tries: number, crashes: number, record: JobRecord | null, mark: number]
+export type Grant = [
+  job: number,
+  tries: number,
+  crashes: number,
+  record: JobRecord | null,
+  mark: number,
+  saved?: Uint8Array,
+]
 
 /** `release` returns the job without blame. */
 export type OutcomeKind = 'done' | 'failed' | 'retry' | 'postpone' | 'release'
@@ -191,6 +203,8 @@ export interface SentJob {
   /** Null if it is damaged, or was not asked for. */
   record: JobRecord | null
   note: JobNote
+  /** In msgpack. */
+  saved?: Uint8Array
   /** Whether the note is damaged. */
   isNoteLost: boolean
   /** Whether it still runs, although it was cancelled. 0.7.0 omits it. */
@@ -249,6 +263,11 @@ export interface QueueCalls {
   take: [TakeRequest, TakeReply | null]
   /** Answers the outcomes for which the worker calls its own hooks. Null if it has none, or from 0.7.0. */
   report: [ReportRequest, Notice[] | null]
+  /**
+   * Stores a running job's state, in msgpack. It is fenced like an `Outcome`, and answers false without the lease. `number` rises with each save of
+   * one start, so that a late repeat restores no older state. 0.7.0 lacks it.
+   */
+  save: [{ worker: number; job: number; sequence: number; mark: number; number: number; saved: Uint8Array }, boolean]
   /** Ends the takes up to `sequence`. */
   wake: [{ worker: number; sequence: number }, null]
   /** Waits for as long as the worker has no job. The answer may name a take whose jobs the worker seems not to have started. */
@@ -291,6 +310,8 @@ export interface QueueCalls {
   remove: [{ id: string; job: number }, boolean]
   /** Records the feature that `replace`, `remove`, `overlap` and `keepFailedMax` need. The host does that, and no service starts. 0.7.0 lacks it. */
   useRevisions: [object, null]
+  /** The same for `save`, with a worker's right. */
+  useSaves: [object, null]
   counts: [object, SentCounts]
   status: [object, SentStatus]
   /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. 0.7.0 ignores `tenant`. */
@@ -312,6 +333,12 @@ export type QueueRequest<Op extends QueueOp = QueueOp> = ScheduleTarget & QueueO
 
 /** The requests that wait for news, and so need no timeout while the service is reachable. */
 export const isQueuePoll = ({ op }: { op: string }): boolean => op === 'take' || op === 'beat' || op === 'result'
+
+/** The requests that record the feature `revised-jobs`. */
+export const isFeatureRequest = <Request extends { op: string }>(
+  request: Request,
+): request is Extract<Request, { op: 'useRevisions' | 'useSaves' }> =>
+  request.op === 'useRevisions' || request.op === 'useSaves'
 
 /** The requests whose outcome matters to the application if it is unknown. */
 export const isQueueChange = ({ op }: { op: string }): boolean => CHANGES.includes(op)

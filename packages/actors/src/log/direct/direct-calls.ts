@@ -7,7 +7,7 @@ import { pack, unpack } from '../values/msgpack.js'
 import * as frames from './frames.js'
 
 /** Other requests are rare, or would have to tell their callers of a repeat. */
-const DIRECT_OPS: readonly string[] = ['take', 'report', 'areNew', 'get', 'result']
+const DIRECT_OPS: readonly string[] = ['take', 'report', 'save', 'areNew', 'get', 'result']
 
 const NEW_JOBS_MAX = 256
 

@@ -34,7 +34,8 @@ import type { QueueStats } from '../common/stats.js'
 import type { Topic } from '../topic.js'
 import type { Transaction } from '../transaction/transaction-options.js'
 import { codecOf, preparedBytes, type ValueCodec } from '../values/codec.js'
-import { decodeValue, jobInfoOf, jobScheduleOf, type StoredJob, storedJobOf } from './job-values.js'
+import { decodeValue } from './job-context.js'
+import { jobInfoOf, jobScheduleOf, type StoredJob, storedJobOf } from './job-values.js'
 import { watchWait } from './own-results.js'
 import { QueueClient } from './queue-client.js'
 import {
@@ -49,8 +50,8 @@ import {
   checkState,
   checkWork,
   type JobCounts,
-  type JobHandler,
   type JobInfo,
+  type JobModule,
   type JobOptions,
   type JobSchedule,
   type JobsOptions,
@@ -58,9 +59,10 @@ import {
   type QueueOptions,
   type ReplaceOptions,
   refuseJobOptions,
+  type WorkHandler,
   type WorkOptions,
 } from './queue-options.js'
-import { QueueWorker } from './queue-worker.js'
+import { type QueueOwner, QueueWorker } from './queue-worker.js'
 import { isSelected, maybeMerge } from './service/error-groups.js'
 import { jobHeaderOf, headersOf as storedHeadersOf } from './service/queue-format.js'
 import { ID_LENGTH_MAX } from './service/queue-requests.js'
@@ -94,10 +96,12 @@ export class JobQueue<In = unknown, Out = unknown> {
   readonly topic: Topic<In>
   readonly #service: QueueClient
   readonly #codec: ValueCodec
+  readonly #owner: QueueOwner
 
-  private constructor(topic: Topic<In>) {
+  private constructor(topic: Topic<In>, owner: QueueOwner) {
     const { client, place, access } = topic.parts
     this.topic = topic
+    this.#owner = owner
     this.#service = new QueueClient(client, place, access.groups.consumers)
     this.#codec = codecOf(place.config)
   }
@@ -112,6 +116,7 @@ export class JobQueue<In = unknown, Out = unknown> {
     name: string,
     options: QueueOptions,
     isReadOnly: boolean,
+    owner: QueueOwner,
   ): Promise<JobQueue<In, Out>> {
     checkName('topic', name)
     const { codec, durability, signal, mustExist, ...given } = checkQueueOptions(options)
@@ -128,7 +133,7 @@ export class JobQueue<In = unknown, Out = unknown> {
       known !== undefined && durability === undefined
         ? known
         : await openTopic({ ...created, durability, owner: 'queue', signal })
-    const queue = new JobQueue<In, Out>(topic)
+    const queue = new JobQueue<In, Out>(topic, owner)
     await unlessAborted(signal, queue.#service.bypass(topic.parts.access.groups.place))
     const settings = Object.entries(given).filter(([, value]) => value !== undefined)
     const stored = settings.length === 0 ? undefined : await queue.#ask({ op: 'settings' }, { signal })
@@ -281,12 +286,24 @@ export class JobQueue<In = unknown, Out = unknown> {
     return Promise.all(checked.map((job) => this.#append(job.input as In, job, signal)))
   }
 
+  /**
+   * Starts a worker whose handler is the module's default export. Each running job has a thread, which is terminated if the handler ignores its
+   * signal. Pass the module's type to check it against the queue's.
+   *
+   * @example
+   * ```js
+   * reports.work(new URL('./render.js', import.meta.url), { parallel: availableParallelism(), timeoutMs: 60_000 })
+   * ```
+   */
+  work<_Module extends JobModule<In, Out>>(module: URL, options?: WorkOptions<In, Out>): QueueWorker
   /** Starts a worker in this thread. It runs jobs, and keeps the process alive, until it or the log is closed. */
-  work(handle: JobHandler<In, Out>, options: WorkOptions<In, Out> = {}): QueueWorker {
+  work<Saved = unknown>(handle: WorkHandler<In, Out, Saved>, options?: WorkOptions<In, Out>): QueueWorker
+  work(handle: unknown, options: WorkOptions<In, Out> = {}): QueueWorker {
     const { client, access } = this.topic.parts
     client.requireWritable('a worker')
     const filled = checkWork(handle, options as WorkOptions, this.topic.name)
-    return new QueueWorker(this.#service, access.groups, handle as JobHandler<unknown, unknown>, filled)
+    const handler = typeof handle === 'function' ? (handle as WorkHandler<unknown, unknown>) : String(handle)
+    return new QueueWorker(this.#service, access.groups, handler, filled, this.#owner)
   }
 
   /** Describes a job. Resolves to undefined if no job with this id is kept. */

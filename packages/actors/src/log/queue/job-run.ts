@@ -1,4 +1,4 @@
-import { invalidOption, shown, type Timer, WalrusError } from '@walrus-log/core'
+import { shown, type Timer, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { after, performance } from '../../runtime/timers.js'
 import { propagation } from '../../runtime/tracing/active-context.js'
@@ -7,15 +7,14 @@ import type { LogClient } from '../client/log-client.js'
 import {
   type Blame,
   type Grant,
+  isDelay,
   isSuspect,
   type JobHeader,
   type JobNote,
   LAST_CHANCE,
   LONG_BLOCK_MS,
   type OutcomeKind,
-  PROGRESS_BYTES_MAX,
   QUEUE_HEADER,
-  RESULT_BYTES_MAX,
   type SentJob,
   SUSPECT_CRASHES,
   TIMED_OUT,
@@ -23,12 +22,11 @@ import {
 import { type DeadLetters, errorText, type FailedRecord, stackOf } from '../groups/dead-letters.js'
 import { RetryFault, summaryOf } from '../groups/each/each-options.js'
 import type { ValueCodec } from '../values/codec.js'
-import { pack } from '../values/msgpack.js'
-import { decodeValue } from './job-values.js'
+import { contextOf, decodeValue, encodeResult, type RunLink } from './job-context.js'
+import { JobSaver, type SendSave } from './job-saver.js'
 import { NON_RETRYABLE } from './non-retryable-error.js'
-import { checkDelay, type FilledWorkOptions, type JobContext, type JobHandler } from './queue-options.js'
+import type { FilledWorkOptions, WorkHandler } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
-import { isDelay } from './service/queue-requests.js'
 import type { ThreadWatch, Watched } from './thread-watch.js'
 
 /** The group that dead letters and spans name. */
@@ -36,15 +34,20 @@ const GROUP = 'workers'
 /** How often a job's time limit is extended for blocks, so that it also holds in a thread that is always blocked. */
 const EXTENSIONS_MAX = 3
 
-const SIGNAL_OF = Symbol('signalOf')
-type SignalSource = { [SIGNAL_OF](): AbortSignal }
-/** All contexts share this getter. With one of its own, each would be a dictionary. */
-const SIGNAL = {
-  enumerable: true,
-  configurable: true,
-  get(this: SignalSource): AbortSignal {
-    return this[SIGNAL_OF]()
-  },
+/** The threads that run a module's handler. They belong to the actor system, which is a higher layer. */
+export interface HandlerThreads {
+  /** Resolves to what `encodeResult` has returned. After an abort, it rejects once the handler has stopped. */
+  call(run: JobRun, input: Uint8Array | null): Promise<Uint8Array | null | Error>
+  /** Call when no call is running. */
+  close(): Promise<void>
+}
+
+export interface ThreadsSpec {
+  readonly url: string
+  readonly topic: TopicConfig
+  readonly options: FilledWorkOptions
+  /** The module has never loaded. */
+  onBroken(error: Error): void
 }
 
 /** What a run needs of its worker. */
@@ -53,7 +56,9 @@ export interface RunHost {
   readonly topic: string
   readonly codec: ValueCodec
   readonly options: FilledWorkOptions
-  readonly handle: JobHandler<unknown, unknown>
+  /** A module's threads are set before the first take. */
+  handle: WorkHandler<unknown, unknown> | HandlerThreads | undefined
+  readonly walrus: unknown
   readonly watch: ThreadWatch
   /** See `WorkerWords`. */
   readonly wordAt: number
@@ -62,7 +67,9 @@ export interface RunHost {
   /** Whether the worker's own shutdown may have caused the error. */
   isCausedByShutdown(error: unknown): boolean
   deadLetters(): Promise<DeadLetters>
+  isClosing(): boolean
   onProgress(run: JobRun): void
+  saverOf(run: JobRun): SendSave
   /** The job has no attempt left, and no topic takes its dead letter. */
   onGivenUp(id: string, error: unknown): void
   /** Called at most once for a run. */
@@ -70,7 +77,7 @@ export interface RunHost {
 }
 
 /** One start of a job in a worker: it calls the handler, and decides the outcome. */
-export class JobRun implements Watched {
+export class JobRun implements Watched, RunLink {
   readonly job: number
   /** Of the take that was granted the job. */
   readonly sequence: number
@@ -78,6 +85,10 @@ export class JobRun implements Watched {
   readonly mark: number
   /** In msgpack. */
   progress: Uint8Array | undefined
+  /** In msgpack: the last state that is stored. */
+  saved: Uint8Array | undefined
+  /** Called when the signal aborts. A listener would need the signal to exist. */
+  onAbort: (() => void) | undefined
   hasOutcome = false
   isAborted = false
   /** When its handler was called. */
@@ -90,14 +101,38 @@ export class JobRun implements Watched {
   #controller: AbortController | undefined
   #postponedMs: number | undefined
   #timer: Timer | undefined
+  #saver: JobSaver | undefined
+  #isOnThread = false
+  #hasReturned = false
+  /** Set if a save has ended the call. */
+  #isHandedOver = false
 
   constructor(host: RunHost, grant: Grant, sequence: number) {
     this.job = grant[0]
     this.sequence = sequence
     this.mark = grant[4]
+    this.saved = grant[5]
     this.#host = host
     this.#grant = grant
     this.#headers = headersOf(grant[3]?.[2] ?? null)
+  }
+
+  get id(): string {
+    return this.#grant[3]![0]
+  }
+
+  get tenant(): string | undefined {
+    return jobHeaderOf(this.#headers).tenant
+  }
+
+  get attempt(): number {
+    return this.#grant[1] + 1
+  }
+
+  /** It is created on first use, because that costs more than an empty job. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    return this.#controller.signal
   }
 
   get wordAt(): number {
@@ -124,7 +159,8 @@ export class JobRun implements Watched {
     if (crashes >= TIMED_OUT) return this.#fail(blockedError())
     if (crashes > LAST_CHANCE) return this.#giveUp(crashError(crashes - LAST_CHANCE + SUSPECT_CRASHES + 1))
     if (crashes > SUSPECT_CRASHES && !isSuspect(crashes)) return this.#giveUp(crashError(crashes))
-    const { codec, options, watch } = this.#host
+    const { codec, options, watch, handle, walrus } = this.#host
+    if (typeof handle !== 'function') return this.#callOnThread(handle!, record[3])
     const { timeoutMs } = options
     let result: unknown
     let failure: { error: unknown } | undefined
@@ -132,7 +168,7 @@ export class JobRun implements Watched {
     try {
       const input = decodeValue(codec, record[3])
       // Each call has a context of its own, so that `enterWith` reaches no other job.
-      const called = inNoContext(() => this.#callHandler(input, this.#context(record[0])))
+      const called = inNoContext(() => this.#inTrace(() => handle(input, contextOf(this, walrus))))
       watch.look()
       result = await (timeoutMs === undefined ? called : Promise.race([called, this.#limit(timeoutMs)]))
     } catch (error) {
@@ -151,50 +187,73 @@ export class JobRun implements Watched {
           ? this.end('release', 0, null, 'suspect')
           : this.#failForBlock()
     }
+    return this.#conclude(
+      failure,
+      failure === undefined && this.#postponedMs === undefined ? encodeResult(codec, result) : null,
+    )
+  }
+
+  /** Blocks of the worker's thread are never this job's, so it is not watched. The pulse still lets the relay report them. */
+  async #callOnThread(threads: HandlerThreads, input: Uint8Array | null): Promise<void> {
+    let result: Uint8Array | null | Error = null
+    let failure: { error: unknown } | undefined
+    this.startedMs = this.#host.watch.look()
+    this.#isOnThread = true
+    try {
+      result = await inNoContext(() => this.#inTrace(() => threads.call(this, input)))
+    } catch (error) {
+      failure = { error }
+    }
+    this.#isOnThread = false
+    return this.#conclude(failure, result)
+  }
+
+  #inTrace<Result>(call: () => Result): Result | Promise<Awaited<Result>> {
+    const { topic, options } = this.#host
+    const headers = this.#headers
+    if (!propagation.isOn && !('traceparent' in headers)) return call()
+    const signalOf = options.timeoutMs === undefined ? undefined : () => this.signal
+    const record = { partition: 0, offset: this.job, headers, id: this.id }
+    return traceProcessing({ topic, group: GROUP }, [record], call, signalOf)
+  }
+
+  #conclude(failure: { error: unknown } | undefined, result: Uint8Array | null | Error): Promise<void> | void {
+    const isSaving = this.#saver !== undefined && !this.#hasReturned
+    this.#hasReturned = true
+    // The outcome would end the lease of a save that the handler has not awaited.
+    if (isSaving) return this.untilSaved()!.then(() => this.#conclude(failure, result))
+    // A handler that has caught the rejection of `save` has not finished its work.
+    if (this.#isHandedOver) return this.end('release')
     if (failure !== undefined) return this.#fail(failure.error)
     if (this.#postponedMs !== undefined) return this.end('postpone', this.#postponedMs)
-    try {
-      this.end('done', 0, result === undefined ? null : encodeResult(codec, result))
-    } catch (error) {
-      // The work is done, so another attempt would only repeat it.
-      return this.#giveUp(error)
-    }
+    return result === null || ArrayBuffer.isView(result) ? this.end('done', 0, result) : this.#giveUp(result)
   }
 
-  #callHandler(input: unknown, context: JobContext): unknown {
-    const { handle, topic, options } = this.#host
-    const headers = this.#headers
-    if (!propagation.isOn && !('traceparent' in headers)) return handle(input, context)
-    const signalOf = options.timeoutMs === undefined ? undefined : () => context.signal
-    const record = { partition: 0, offset: this.job, headers, id: context.id }
-    return traceProcessing({ topic, group: GROUP }, [record], () => handle(input, context), signalOf)
+  setProgress(progress: Uint8Array): void {
+    this.progress = progress
+    if (!this.hasOutcome) this.#host.onProgress(this)
   }
 
-  /** The signal is created on first use, because that costs more than an empty job. */
-  #context(id: string): JobContext {
-    const signalOf = (): AbortSignal => {
-      this.#controller ??= new AbortController()
-      return this.#controller.signal
-    }
-    const context: Omit<JobContext, 'signal'> & SignalSource = {
-      id,
-      tenant: jobHeaderOf(this.#headers).tenant,
-      attempt: this.#grant[1] + 1,
-      progress: (value) => {
-        const bytes = pack(value, 'progress')
-        if (bytes.length > PROGRESS_BYTES_MAX)
-          throw invalidOption('progress', `a value of at most ${PROGRESS_BYTES_MAX} bytes in msgpack`, value)
-        this.progress = new Uint8Array(bytes)
-        if (!this.hasOutcome) this.#host.onProgress(this)
-      },
-      postpone: (ms) => {
-        checkDelay(ms)
-        this.#postponedMs = ms
-        return undefined as never
-      },
-      [SIGNAL_OF]: signalOf,
-    }
-    return Object.defineProperty(context, 'signal', SIGNAL) as typeof context & JobContext
+  postpone(ms: number): void {
+    this.#postponedMs = ms
+  }
+
+  save(state: Uint8Array): Promise<void> {
+    const { signal } = this
+    if (signal.aborted) return Promise.reject(signal.reason)
+    if (this.#hasReturned || this.hasOutcome) return Promise.reject(abortedError('its call has ended'))
+    this.#saver ??= new JobSaver(signal, this.#host.saverOf(this), (stored) => {
+      this.saved = stored ?? this.saved
+      if (stored !== undefined && (this.#hasReturned || !this.#host.isClosing())) return
+      this.#isHandedOver = true
+      this.abort(stored === undefined ? 'its worker has lost it' : 'its worker is closing')
+    })
+    return this.#saver.save(state)
+  }
+
+  /** Never rejects. */
+  untilSaved(): Promise<void> | undefined {
+    return this.#saver?.last.catch(() => {})
   }
 
   /** Rejects at the time limit, in which the blocks of other code do not count. */
@@ -206,7 +265,7 @@ export class JobRun implements Watched {
       }
       const onDue = (): void => {
         const nowMs = this.#host.watch.look()
-        if (this.excusedMs === excusedMs || extensions++ === EXTENSIONS_MAX) return this.#timeOut(reject)
+        if (this.excusedMs === excusedMs || extensions++ === EXTENSIONS_MAX) return this.timeOut(reject)
         excusedMs = this.excusedMs
         wait(nowMs)
       }
@@ -223,22 +282,29 @@ export class JobRun implements Watched {
     return this.#fail(error)
   }
 
-  #timeOut(reject: (error: unknown) => void): void {
+  timeOut(reject?: (error: unknown) => void): void {
     const message = `the job did not finish within ${this.#host.options.timeoutMs} ms; raise timeoutMs, or check what the handler is waiting for`
     const error = new WalrusError('HANDLER_TIMEOUT', message)
-    reject(error)
+    reject?.(error)
     this.#signal(error)
   }
 
   /** Aborts the signal. A failure no longer counts afterwards. */
   abort(why: string): void {
     this.isAborted = true
-    this.#signal(new WalrusError('HANDLER_ABORTED', `the job was aborted, because ${why}`))
+    this.#signal(abortedError(why))
+  }
+
+  /** Returns the job without blame. A thread can be stopped, so its job returns only then, and never runs twice at once. */
+  release(why: string): void {
+    if (!this.#isOnThread) this.end('release')
+    this.abort(why)
   }
 
   #signal(reason: Error): void {
     this.#controller ??= new AbortController()
     inNoContext(() => this.#controller!.abort(reason))
+    this.onAbort?.()
   }
 
   async #fail(error: unknown): Promise<void> {
@@ -290,7 +356,9 @@ export class JobRun implements Watched {
   /** The job after this outcome, for a hook. */
   describe(state: 'done' | 'failed', note: JobNote, timeMs: number): SentJob {
     const [job, tries, , record] = this.#grant
-    return { job, state, attempts: tries + 1, timeMs, progress: null, record, note, isNoteLost: false }
+    const sent: SentJob = { job, state, attempts: tries + 1, timeMs, progress: null, record, note, isNoteLost: false }
+    if (state === 'failed' && this.saved !== undefined) sent.saved = this.saved
+    return sent
   }
 
   /** Only the first outcome counts. */
@@ -312,19 +380,8 @@ function isNonRetryable(error: unknown): boolean {
 
 const noteOf = (error: unknown): JobNote => [errorText(error), stackOf(error).stack ?? null]
 
-function encodeResult(codec: ValueCodec, result: unknown): Uint8Array {
-  let bytes: Uint8Array
-  try {
-    bytes = codec.encode(result)
-  } catch (cause) {
-    const message = `the handler has finished, but its result does not fit the codec '${codec.name}'; return plain data, or nothing`
-    throw new WalrusError('INVALID_ARGUMENT', message, { cause })
-  }
-  // A slice of `Buffer`'s pool would be cloned with the whole pool, which the service's cache would then keep. A `Buffer` is packed faster.
-  if (bytes.length <= RESULT_BYTES_MAX) return Buffer.from(new Uint8Array(bytes).buffer)
-  const message = `the job's result has ${bytes.length} bytes, and the limit is ${RESULT_BYTES_MAX}; store it elsewhere, and return where`
-  throw new WalrusError('RECORD_TOO_LARGE', message)
-}
+export const abortedError = (why: string): WalrusError =>
+  new WalrusError('HANDLER_ABORTED', `the job was aborted, because ${why}`)
 
 const damagedError = (): WalrusError =>
   new WalrusError(

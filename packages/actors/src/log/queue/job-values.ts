@@ -1,24 +1,12 @@
 // Turns what a queue's service sends into what an application sees.
 
-import { Region } from '@walrus-log/core'
 import type { SentJob } from '../common/queue.js'
 import type { PendingRecord } from '../schedule/schedule-options.js'
 import type { ValueCodec } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
+import { decodeValue } from './job-context.js'
 import type { JobInfo, JobSchedule } from './queue-options.js'
 import { headersOf, jobHeaderOf } from './service/queue-format.js'
-
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-
-export function decodeValue(codec: ValueCodec, bytes: Uint8Array | null): unknown {
-  if (bytes === null) return null
-  // A region costs more than parsing a small input.
-  if (codec.name === 'json') return JSON.parse(asBuffer(bytes).toString())
-  const region = Region.allocate(bytes.length)
-  region.put(0, bytes)
-  return codec.decode(region, 0, bytes.length)
-}
 
 /** Anyone may have appended the job, and one that cannot be decoded must not hide the others. */
 function maybeDecode(codec: ValueCodec, bytes: Uint8Array | null): unknown {
@@ -73,6 +61,7 @@ export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `
   if (state !== 'waiting') info[TIME_NAMES[state]] = timeMs
   if (sent.isCancelling) info.isCancelling = true
   if (progress !== null) info.progress = unpack(progress)
+  if (sent.saved !== undefined) info.saved = unpack(sent.saved)
   if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
   else if (note !== null) info.result = maybeDecode(codec, note) as Out
   return info

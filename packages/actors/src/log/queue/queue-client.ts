@@ -54,6 +54,7 @@ export class QueueClient {
   #revising: Promise<unknown> | undefined
   #revisionError: unknown
   #mayRevise = false
+  #maySave = false
   /** The calls of `finished` that are still wanted. */
   #waits = 0
   #hasAbortedWaits = false
@@ -156,6 +157,13 @@ export class QueueClient {
       },
     )
     return this.#revising
+  }
+
+  /** Rejects with `UNKNOWN_MESSAGE` while a process or node runs 0.7.0, which would drop the state. */
+  async save(operation: QueueOperation<'save'>): Promise<boolean> {
+    if (!this.#maySave) await this.ask({ op: 'useSaves' })
+    this.#maySave = true
+    return this.ask<'save'>(operation)
   }
 
   /** Call after `maybePrepareAdd` with `revises`. It throws only for the add that needs the feature, and not for those that wait behind it. */

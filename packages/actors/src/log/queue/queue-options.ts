@@ -1,11 +1,20 @@
-import { type Codec, checkOptions, invalidOption, TIMER_MS_MAX } from '@walrus-log/core'
+import { type Codec, checkOptions, invalidOption, isUrlObject, TIMER_MS_MAX } from '@walrus-log/core'
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
 import * as z from '../../runtime/schema.js'
+import { type HeapLimits, heapLimits } from '../../runtime/threads/heap-limits.js'
 import { abortSignal, type CallOptions, type TopicOptions } from '../common/options.js'
-import { JOB_STATES, type JobState, PRIORITY_MAX, type QueueSettings, REQUEST_JOBS_MAX } from '../common/queue.js'
+import {
+  DELAY_WORDS,
+  isDelay,
+  JOB_STATES,
+  type JobState,
+  PRIORITY_MAX,
+  type QueueSettings,
+  REQUEST_JOBS_MAX,
+} from '../common/queue.js'
 import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../common/schedule.js'
 import { checkEach, type RetryPause } from '../groups/each/each-options.js'
-import { DELAY_MS_MAX, ERROR_TEXT_MAX, isDelay, SETTING_RULES } from './service/queue-requests.js'
+import { ERROR_TEXT_MAX, SETTING_RULES } from './service/queue-requests.js'
 
 /** Options of `walrus.queue`. They are stored and hold for all workers. An omitted one keeps its value, and `Infinity` removes a limit, except `keepMax` and `keepFailedMax`. */
 export type QueueOptions = CallOptions & {
@@ -113,7 +122,7 @@ export interface AddedJob {
 
 /** Options of `queue.work`. */
 export type WorkOptions<In = unknown, Out = unknown> = {
-  /** The maximum number of jobs that this worker runs at once, up to 10,000. Default: 1. */
+  /** The maximum number of jobs that this worker runs at once, up to 10,000, or 200 on threads. Default: 1. */
   parallel?: number | undefined
   /**
    * The delays between attempts in milliseconds, or a function of the attempt and its error that returns the next delay, or undefined to
@@ -122,9 +131,11 @@ export type WorkOptions<In = unknown, Out = unknown> = {
   retryMs?: readonly number[] | RetryPause | undefined
   /**
    * The time limit of an attempt, in milliseconds. When it expires, the signal aborts and the attempt fails with `HANDLER_TIMEOUT`. A handler
-   * that ignores its signal may then overlap with the next attempt. Default: no limit.
+   * that ignores its signal may then overlap with the next attempt, unless it has a thread, which is terminated a second later. Default: no limit.
    */
   timeoutMs?: number | undefined
+  /** Heap limits of each job's thread, as in `worker_threads`. Only for a module. Default: the log's `actors.resourceLimits`. */
+  resourceLimits?: HeapLimits | undefined
   /** A topic that also gets each failed job, as a dead letter. Redriving the letter replaces the failed job. Default: none. */
   deadLetters?: string | undefined
   /**
@@ -150,7 +161,7 @@ export type WorkOptions<In = unknown, Out = unknown> = {
     | undefined
 }
 
-/** The second argument of a job's handler. */
+/** The part of a `WorkContext` that most handlers need, and that a test can build by hand. */
 export interface JobContext {
   /** The job's id. */
   readonly id: string
@@ -168,6 +179,31 @@ export interface JobContext {
 
 /** Runs a job. What it returns or resolves to is the result, which may have up to 1 MiB. The attempt fails if it throws or rejects. */
 export type JobHandler<In, Out> = (input: In, context: JobContext) => Out | Promise<Out>
+
+/** Members that higher layers add to a job's context. The log adds itself in `walrus/walrus.ts`. */
+// biome-ignore lint/suspicious/noEmptyInterface: another file adds to it
+export interface WorkContextParts {}
+
+/** The second argument of a job's handler. It also has the queue's log, as `walrus`. `Saved` is the type of the state that the job saves. */
+export interface WorkContext<Saved = unknown> extends JobContext, WorkContextParts {
+  /** What the job had last saved when this call began, if anything. */
+  readonly saved: Saved | undefined
+  /**
+   * Stores a state of up to 16 KiB in msgpack, which later calls for this job get as `saved`. Rejects with the signal's reason if the job is no
+   * longer this call's. While the worker closes, it stores the state and then rejects, so that the job continues elsewhere.
+   */
+  readonly save: (state: Saved) => Promise<void>
+}
+
+/** Like a `JobHandler`, with the whole context. */
+export type WorkHandler<In, Out, Saved = unknown> = (input: In, context: WorkContext<Saved>) => Out | Promise<Out>
+
+/** The type of a handler's module, such as `typeof import('./render.js')`. */
+export interface JobModule<In, Out> {
+  /** The handler. */
+  // biome-ignore lint/suspicious/noExplicitAny: a bound for every state
+  readonly default: WorkHandler<In, Out, any>
+}
 
 /** A job, as `queue.get` and `queue.list` show it. Times are in milliseconds since 1970. */
 export interface JobInfo<In = unknown, Out = unknown> {
@@ -187,6 +223,8 @@ export interface JobInfo<In = unknown, Out = unknown> {
   attempts: number
   /** The last progress, while it runs. */
   progress?: unknown
+  /** The state that it has last saved, unless it is done. */
+  saved?: unknown
   /** The handler's result, once it is done. */
   result?: Out | undefined
   /** The error of the last failed attempt, with its code and causes, unless the job is done. */
@@ -236,7 +274,8 @@ export type ListJobsOptions = JobsOptions & {
 }
 
 const RETRIES_MAX = 100
-const DELAY_WORDS = `a number of milliseconds from 0 to ${DELAY_MS_MAX}`
+/** The actor system has 256 threads. */
+const THREADS_MAX = 200
 
 const setting = (name: keyof QueueSettings) => z.optional(z.known<number>(...SETTING_RULES[name]))
 const name = () => z.optional(z.known<string>(isScheduleId, SCHEDULE_ID_EXPECTED))
@@ -316,6 +355,7 @@ const workOptions = z.later(() =>
         `a number of milliseconds above 0 and up to ${TIMER_MS_MAX}`,
       ),
     ),
+    resourceLimits: z.optional(heapLimits()),
     deadLetters: passed<string>(),
     onFailed: hook(),
     onDone: hook(),
@@ -385,12 +425,9 @@ export function checkState(state: JobState, allowed = JOB_STATES): void {
   if (!allowed.includes(state)) throw invalidOption('state', `one of '${allowed.join("', '")}'`, state)
 }
 
-export function checkDelay(ms: number): void {
-  if (!isDelay(ms)) throw invalidOption('ms', DELAY_WORDS, ms)
-}
-
-export interface FilledWorkOptions extends Pick<WorkOptions, 'timeoutMs' | 'deadLetters'> {
+export interface FilledWorkOptions extends Pick<WorkOptions, 'timeoutMs' | 'deadLetters' | 'resourceLimits'> {
   parallel: number
+  parallelMax: number
   /** See `FilledEachOptions`. */
   pauseMs: RetryPause
   onFailed: Hook | undefined
@@ -398,8 +435,15 @@ export interface FilledWorkOptions extends Pick<WorkOptions, 'timeoutMs' | 'dead
 }
 
 export function checkWork(handle: unknown, options: WorkOptions, topic: string): FilledWorkOptions {
-  if (typeof handle !== 'function') throw invalidOption('handle', 'a function', handle)
-  const { parallel = 1, timeoutMs, onFailed, onDone, ...others } = checkOptions(workOptions(), options)
-  const { pauseMs, deadLetters } = checkEach(handle, others, topic)
-  return { parallel, timeoutMs, pauseMs, deadLetters, onFailed, onDone }
+  const isModule = isUrlObject(handle)
+  if (!isModule && typeof handle !== 'function')
+    throw invalidOption('handle', "a function, or a module such as new URL('./render.js', import.meta.url)", handle)
+  const { parallel = 1, timeoutMs, onFailed, onDone, resourceLimits, ...others } = checkOptions(workOptions(), options)
+  const parallelMax = isModule ? THREADS_MAX : REQUEST_JOBS_MAX
+  if (parallel > parallelMax)
+    throw invalidOption('parallel', `an integer from 1 to ${parallelMax}, because each job has a thread`, parallel)
+  if (!isModule && resourceLimits !== undefined)
+    throw invalidOption('resourceLimits', 'omitted, because a function runs in this thread', resourceLimits)
+  const { pauseMs, deadLetters } = checkEach(isModule ? () => {} : handle, others, topic)
+  return { parallel, parallelMax, timeoutMs, pauseMs, deadLetters, resourceLimits, onFailed, onDone }
 }

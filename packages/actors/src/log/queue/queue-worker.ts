@@ -22,10 +22,11 @@ import { noteHandler } from '../groups/running-handlers.js'
 import { codecOf } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
 import { JobHooks } from './job-hooks.js'
-import { JobRun, type RunHost } from './job-run.js'
+import { type HandlerThreads, JobRun, type RunHost, type ThreadsSpec } from './job-run.js'
+import type { SendSave } from './job-saver.js'
 import { namedForJobs } from './own-results.js'
 import type { QueueClient } from './queue-client.js'
-import type { FilledWorkOptions, JobHandler } from './queue-options.js'
+import type { FilledWorkOptions, WorkHandler } from './queue-options.js'
 import { noteBytes } from './service/queue-format.js'
 import { type Contender, SuspectTurn, TURN_MS_MAX } from './suspect-turn.js'
 import { ThreadWatch } from './thread-watch.js'
@@ -43,10 +44,16 @@ const CRASH_CLOSE_MS = 60_000
 const FATAL =
   /^(UNKNOWN_TOPIC|TOPIC_MISMATCH|FORBIDDEN|UNAUTHENTICATED|UNKNOWN_MESSAGE|INVALID_ARGUMENT|FORMAT_VERSION|STORE_FENCED)$/
 
+/** What a queue needs of the layers above it. */
+export interface QueueOwner {
+  readonly walrus: unknown
+  openThreads(spec: ThreadsSpec): Promise<HandlerThreads>
+}
+
 type Wanted = 'jobs' | 'suspect' | 'nothing'
 
 /**
- * Runs a queue's jobs in one thread. Create it with `queue.work`.
+ * Runs a queue's jobs, in this thread or in threads of their own. Create it with `queue.work`.
  *
  * @example
  * ```js
@@ -67,6 +74,7 @@ export class QueueWorker {
   readonly #contender: Contender
   readonly #call: (run: JobRun) => Promise<void>
   readonly #hooks: JobHooks | undefined
+  readonly #threads: Promise<HandlerThreads> | undefined
   readonly #forgetHandler: (() => void) | undefined
   /** The jobs whose outcomes are not acknowledged yet. */
   readonly #runs = new Map<number, JobRun>()
@@ -107,8 +115,9 @@ export class QueueWorker {
   constructor(
     service: QueueClient,
     groups: GroupClient,
-    handle: JobHandler<unknown, unknown>,
+    handler: WorkHandler<unknown, unknown> | string,
     options: FilledWorkOptions,
+    owner: QueueOwner,
   ) {
     const { client, place } = service
     this.#service = service
@@ -127,12 +136,15 @@ export class QueueWorker {
       topic: place.config.name,
       codec: codecOf(place.config),
       options,
-      handle,
+      handle: typeof handler === 'string' ? undefined : handler,
+      walrus: owner.walrus,
       watch: ThreadWatch.of(client),
       wordAt,
       knowsBlocks: false,
       isCausedByShutdown: (error) => this.#isCausedByShutdown(error),
       deadLetters: () => this.#openLetters(),
+      isClosing: () => this.#phase !== 'working',
+      saverOf: (run) => this.#saverOf(run),
       onProgress: (run) => this.#noteProgress(run),
       onGivenUp: (id, error) => this.#maybeWarnOfFailure(id, error),
       onOutcome: (run, kind, delayMs, note, blame) => {
@@ -150,7 +162,11 @@ export class QueueWorker {
       await run.call()
       this.#onReturned(run)
     })
-    this.#forgetHandler = noteHandler(handle, place.config)
+    if (typeof handler === 'function') this.#forgetHandler = noteHandler(handler, place.config)
+    else {
+      const spec = { url: handler, topic: place.config, options, onBroken: (error: Error) => this.#end(error) }
+      this.#threads = inNoContext(() => owner.openThreads(spec))
+    }
     // Detect the tracing SDK now, because a job without a trace does not check for it.
     isTracing()
     this.closed = inNoContext(() => this.#run(groups))
@@ -162,8 +178,9 @@ export class QueueWorker {
   }
 
   set parallel(parallel: number) {
-    if (!Number.isInteger(parallel) || parallel < 0 || parallel > REQUEST_JOBS_MAX)
-      throw invalidOption('parallel', `an integer from 0 to ${REQUEST_JOBS_MAX}`, parallel)
+    const { parallelMax } = this.#host.options
+    if (!Number.isInteger(parallel) || parallel < 0 || parallel > parallelMax)
+      throw invalidOption('parallel', `an integer from 0 to ${parallelMax}`, parallel)
     this.#parallel = parallel
     this.#wake()
   }
@@ -200,11 +217,7 @@ export class QueueWorker {
   #releaseAll(): void {
     this.#isPastDeadline = true
     this.#maybeEndDraining()
-    for (const run of [...this.#runs.values()]) {
-      if (run.hasOutcome) continue
-      run.end('release')
-      run.abort('its worker has closed')
-    }
+    for (const run of [...this.#runs.values()]) if (!run.hasOutcome) run.release('its worker has closed')
   }
 
   #end(failure?: unknown): void {
@@ -254,6 +267,7 @@ export class QueueWorker {
     this.#hooks?.close()
     for (const run of this.#runs.values()) if (!run.hasOutcome) run.abort('its worker has ended')
     this.#runs.clear()
+    if (this.#threads !== undefined) await this.#closeThreads(this.#threads)
     if (!client.isClosed) this.#words.setCalls(wordAt, 0)
     this.#host.watch.workers.delete(watched)
     this.#turn.leave(this.#contender)
@@ -267,7 +281,13 @@ export class QueueWorker {
     if (this.#failure !== undefined) throw this.#failure
   }
 
+  async #closeThreads(threads: Promise<HandlerThreads>): Promise<void> {
+    await Promise.all(this.#calls.values())
+    await threads.then((opened) => opened.close()).catch(() => {})
+  }
+
   async #takeJobs(): Promise<void> {
+    if (this.#threads !== undefined) this.#host.handle = await this.#threads
     const [turn, contender] = [this.#turn, this.#contender]
     let [isExposed, hasStarted] = [true, false]
     for (let failures = 0; this.#phase !== 'ended'; ) {
@@ -353,13 +373,28 @@ export class QueueWorker {
     return Math.max(slots, 0)
   }
 
+  #saverOf({ job, sequence, mark }: JobRun): SendSave {
+    let failures = 0
+    return async (number, saved) => {
+      try {
+        const isStored = await this.#service.save({ op: 'save', worker: this.#id, job, sequence, mark, number, saved })
+        failures = 0
+        return isStored
+      } catch (error) {
+        // The save waits until the deploy has replaced 0.7.0.
+        await this.#pauseAfter(error, failures++, systemErrorCode(error) === 'UNKNOWN_MESSAGE')
+        return undefined
+      }
+    }
+  }
+
   /** Throws if the request must not be repeated. */
-  async #pauseAfter(error: unknown, failures: number): Promise<void> {
+  async #pauseAfter(error: unknown, failures: number, isTemporary = false): Promise<void> {
     const { client } = this.#service
     const code = systemErrorCode(error)
     if (client.isClosed) return this.#end()
     // In a shared log, the next owner has another writer.
-    if (FATAL.test(code) || (code === 'WRITER_FAILED' && !client.isForwarded)) throw error
+    if ((FATAL.test(code) && !isTemporary) || (code === 'WRITER_FAILED' && !client.isForwarded)) throw error
     const words = `a worker of queue ${this.#host.topic} keeps trying, because its calls fail: ${(error as Error).message}`
     if (failures > 2 && words !== this.#warned && !isOutage(client, error) && !client.isShuttingDown) {
       this.#warned = words
@@ -512,7 +547,11 @@ export class QueueWorker {
 
   async #report(): Promise<void> {
     let [count, bytes] = [0, 0]
-    while (count < this.#outcomes.length && bytes < REPORT_BYTES) bytes += noteBytes(this.#outcomes[count++][1][4])
+    for (; count < this.#outcomes.length && bytes < REPORT_BYTES; count++) {
+      const { 0: run, 1: outcome } = this.#outcomes[count]
+      // The service stores an error together with the job's state.
+      bytes += noteBytes(outcome[4]) + (run.saved?.length ?? 0)
+    }
     const sent = this.#outcomes.splice(0, count)
     const outcomes = sent.map(([, outcome]) => outcome)
     const progress = [...this.#progressed].map((run): [number, Uint8Array] => [run.job, run.progress!])

@@ -20,7 +20,10 @@ export async function loadModule(url: string): Promise<unknown> {
     throw spawnFailed(url, reasonOf(cause), cause)
   }
   if (exported === undefined) {
-    throw spawnFailed(url, 'it has no default export; export the result of defineActor as its default')
+    throw spawnFailed(
+      url,
+      "it has no default export; export the result of defineActor, or a job's handler, as its default",
+    )
   }
   defaults.set(url, exported)
   return exported

@@ -1,3 +1,4 @@
+import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
 import type { ActorId, Address } from './address.js'
 import type { End } from './definition.js'
 import type { Envelope } from './envelope.js'
@@ -81,6 +82,7 @@ export interface KernelServices {
     loop: 'evented' | 'blocking'
     name: string
     bulkhead?: string | undefined
+    resourceLimits?: HeapLimits | undefined
   }): Promise<number>
   /** Releases a pinned actor's thread, or one child's place in a bulkhead. With `isNow`, terminates a pinned thread even if it is busy. */
   releaseThread(thread: number, isNow: boolean): void

@@ -1,4 +1,5 @@
 import { internStrings, OpenRequests, shown, WalrusError } from '@walrus-log/core'
+import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
 import { type Address, addressKey } from './address.js'
 import { type AnyDefinition, Cell, PRE_RESTART, RemoteChild } from './cell.js'
 import { control, KILL_ACTOR, SPAWN, SPAWN_FAILED, SPAWN_FOR, SPAWNED, SPAWNED_FOR } from './control.js'
@@ -64,7 +65,7 @@ export class Spawner {
   }
 
   /** Spawns from a module's URL, in the thread that the options select. Resolves when the actor has started. */
-  async spawn(parent: Cell, url: string, options: SpawnOptions<unknown>): Promise<Ref> {
+  async spawn(parent: Cell, url: string, options: SpawnOptions<unknown>, resourceLimits?: HeapLimits): Promise<Ref> {
     const filled = fillOptions(options, OPTIONS_OF_MODULES)
     const { name } = options
     checkParent(parent)
@@ -72,7 +73,7 @@ export class Spawner {
     const isNear = filled.placement === 'shared' && !options.spread && staysNear(options, parent.options)
     const child = new RemoteChild(parent, name, url, options.args, filled)
     try {
-      return await (isNear ? this.#spawnNear(child) : this.#spawnElsewhere(child))
+      return await (isNear ? this.#spawnNear(child) : this.#spawnElsewhere(child, resourceLimits))
     } catch (error) {
       if (child.isUnwanted) throw stoppedError('spawn')
       throw error
@@ -221,7 +222,7 @@ export class Spawner {
     return ref
   }
 
-  async #spawnElsewhere(child: RemoteChild): Promise<Ref> {
+  async #spawnElsewhere(child: RemoteChild, resourceLimits: HeapLimits | undefined): Promise<Ref> {
     const kernel = this.#kernel
     const { parent, url } = child
     const { placement, loop, bulkhead } = child.options
@@ -229,7 +230,7 @@ export class Spawner {
     parent.children.add(child)
     child.isArriving = true
     try {
-      child.thread = await kernel.services.place({ placement, loop, name: child.name ?? url, bulkhead })
+      child.thread = await kernel.services.place({ placement, loop, name: child.name ?? url, bulkhead, resourceLimits })
       if (child.isUnwanted) {
         if (placement === 'pinned') kernel.services.releaseThread(child.thread, false)
         throw stoppedError('spawn')

@@ -277,7 +277,8 @@ export class ThreadHost implements Threads {
       name: `walrus-actor-${options.name}`,
       data: { buffers, thread, data: this.#options.data } satisfies ActorThreadData,
       code: this.#options.code ?? 'actors',
-      resourceLimits: options.placement === 'pinned' ? this.#options.resourceLimits : SHARED_LIMITS,
+      resourceLimits:
+        options.placement === 'pinned' ? (options.resourceLimits ?? this.#options.resourceLimits) : SHARED_LIMITS,
     })
     entry.worker = worker
     entry.isUp = true

@@ -1,4 +1,5 @@
 import type { AnswerMessage, CallMessage } from '@walrus-log/core'
+import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
 import type { End } from '../kernel/definition.js'
 import type { ActorEvent } from '../kernel/events.js'
 
@@ -9,6 +10,8 @@ export interface PlaceOptions {
   name: string
   /** Names a shared thread that only actors with the same bulkhead use. */
   bulkhead?: string | undefined
+  /** For a pinned thread, in place of the system's. */
+  resourceLimits?: HeapLimits | undefined
 }
 
 /** The calls between a system's threads. `system/system-part.ts` adds the calls that return snapshots. */

@@ -59,6 +59,8 @@ export const QUEUE_RIGHTS: Record<QueueOp, TopicRight> = {
   useRevisions: 'produce',
   take: 'consume',
   report: 'consume',
+  save: 'consume',
+  useSaves: 'consume',
   wake: 'consume',
   beat: 'consume',
   withdraw: 'consume',

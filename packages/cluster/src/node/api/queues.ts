@@ -1,6 +1,7 @@
 // Answers the requests of queues, and runs the service of each queue that this node leads. See actors/log/queue/README.md.
 
 import {
+  isFeatureRequest,
   QUEUE_TICK_MS,
   type QueueRequest,
   type QueueSettings,
@@ -107,7 +108,7 @@ export class QueueApi implements Part {
       const answered = services.handle(request, endPolls && this.#processOf(request, source))
       if (endPolls !== undefined) source?.onClosed.add(endPolls)
       const answer = await answered
-      if (request.op === 'useRevisions') await useFeature(this.#options, 'revised-jobs')
+      if (isFeatureRequest(request)) await useFeature(this.#options, 'revised-jobs')
       if (queue.committed <= submitted && needsNewestLease(request, answer))
         await unlessAborted(signal, topics.refresh())
       signal.throwIfAborted()

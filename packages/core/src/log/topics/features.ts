@@ -24,7 +24,7 @@ export const FEATURES = {
   'paused-groups': { since: '0.5.0', what: 'paused groups', topic: '__cursors' },
   pruning: { since: '0.5.0', what: 'pruned leases' },
   queues: { since: '0.7.0', what: 'queues', topic: '__cursors' },
-  'revised-jobs': { since: '0.8.0', what: 'replace, remove, overlap and keepFailedMax', topic: '__cursors' },
+  'revised-jobs': { since: '0.8.0', what: 'replace, remove, overlap, keepFailedMax and save', topic: '__cursors' },
   transactions: { since: '0.5.0', what: 'transactions', topic: '__walrus_staged' },
 } as const satisfies Record<string, FeatureRow>
 

@@ -14,7 +14,7 @@ import { CONTROL_RING_BYTES, callHost } from '../../../runtime/messages/control-
 import type { ControlCalls, ForwardedCalls, LocalCalls } from '../../client/calls.js'
 import { claimClient, LogClient, openClient } from '../../client/log-client.js'
 import { closedError } from '../../common/errors.js'
-import type { RelayedRequest } from '../../common/queue.js'
+import { isFeatureRequest, type RelayedRequest } from '../../common/queue.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
 import type { AheadRequest, FillRequest } from '../../pool/tasks.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
@@ -66,7 +66,7 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
     ahead: (request: AheadRequest) => read((pool) => pool.ahead(request)),
     queue(request: RelayedRequest) {
       // The queues' thread of a plain log cannot record a feature.
-      const needsHost = request.op === 'useRevisions' && !client.isForwarded
+      const needsHost = isFeatureRequest(request) && !client.isForwarded
       return (needsHost ? control.calls : (client.queueRoute ?? control.calls)).queue(request)
     },
   })

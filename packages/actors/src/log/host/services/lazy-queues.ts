@@ -7,7 +7,7 @@ import { CURSOR_TOPIC, systemErrorCode, type TopicConfig, type TopicRequest } fr
 import { loadLater } from '../../../runtime/load-part.js'
 import { closedError, storeFencedError } from '../../common/errors.js'
 import type { FilledLogOptions, QueueFeature } from '../../common/options.js'
-import type { RelayedRequest } from '../../common/queue.js'
+import { isFeatureRequest, type RelayedRequest } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import type { OpenStore } from '../../common/store.js'
 import { requireNoStoreSettings } from '../../common/store-options.js'
@@ -80,7 +80,7 @@ export class LazyQueues {
     const { memory } = this.#services.client
     if (request.op !== 'leave' && memory.isFenced) throw storeFencedError()
     if (this.#isClosed) throw closedError()
-    if (request.op === 'useRevisions') return this.#useRevisions(request)
+    if (isFeatureRequest(request)) return this.#useRevisions(request)
     // Only another thread can notice that a handler blocks this one.
     if (request.op === 'attend' && request.timeoutMs !== undefined && this.#canMove)
       this.#move().catch((error) => this.#hosting.onFailed("the queues' thread", error))

@@ -345,6 +345,7 @@ function aheadOf(table: JobTable, parts: Parts): Wanted[] {
 
 /** Copies the views in a row. */
 function ownPart([, , , , , , note, copy]: Row, index: 6 | 7): Part {
+  if (index === 6 && Array.isArray(note) && note[2] !== undefined) return [note[0], note[1], Buffer.from(note[2])]
   if (index === 6) return note && !Array.isArray(note) ? Buffer.from(note) : note!
   const [id, timestampMs, headers, value] = copy!
   return [id, timestampMs, headers && Buffer.from(headers), value && Buffer.from(value)]

@@ -93,7 +93,8 @@ export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
 
 /**
  * Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready, and `isBeside` marks a suspect
- * that is not alone; 0.7.0 omits both. A job that `isSuperseded` was replaced or removed, and no longer has its id.
+ * that is not alone; 0.7.0 omits both. A job that `isSuperseded` was replaced or removed, and no longer has its id. `saves` is the
+ * number of its last stored save.
  */
 export type Lease = [
   worker: number,
@@ -103,15 +104,17 @@ export type Lease = [
   waitedMs?: number,
   isBeside?: boolean,
   isSuperseded?: boolean,
+  saves?: number,
 ]
 
-/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last three. */
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last four. */
 export type TablePart = [
   rows: Uint8Array,
   tenants: [index: number, name: string][],
   durations?: Uint8Array | null,
   schedules?: [job: number, schedule: string][],
   origins?: [job: number, origin: number][],
+  saving?: number[],
 ]
 
 /** Spreads consecutive numbers evenly. */
@@ -167,6 +170,8 @@ export class JobTable {
   readonly leases = new Map<number, Lease>()
   /** By job number: see `NewJob.schedule`. A done job has none, because no retry can make it unfinished. */
   readonly schedules = new Map<number, string>()
+  /** The numbers of the jobs whose notes have a saved state. No other job's note is read when it starts or fails. */
+  readonly saving = new Set<number>()
   /** By job number: see `NewJob.origin`. */
   readonly #origins = new Map<number, number>()
   size = 0
@@ -285,7 +290,9 @@ export class JobTable {
     return this.int(slot, RECORD_BYTES) + this.int(slot, NOTE_BYTES)
   }
 
-  setNoteBytes(slot: number, bytes: number): void {
+  setNote(slot: number, bytes: number, hasSaved: boolean): void {
+    if (hasSaved) this.saving.add(this.double(slot, NUMBER))
+    else if (this.saving.size > 0) this.saving.delete(this.double(slot, NUMBER))
     this.liveBytes += bytes - this.int(slot, NOTE_BYTES)
     this.setInt(slot, NOTE_BYTES, bytes)
   }
@@ -366,6 +373,7 @@ export class JobTable {
     assert(state !== FREE, 'a job is removed once')
     if (state === RUNNING) this.leases.delete(this.double(slot, NUMBER))
     if (this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
+    if (this.saving.size > 0) this.saving.delete(this.double(slot, NUMBER))
     if (this.#origins.size > 0) this.#origins.delete(this.double(slot, NUMBER))
     this.setDurationMs(slot, undefined)
     const index = this.int(slot, TENANT)
@@ -388,6 +396,7 @@ export class JobTable {
     const tenants = new Map<number, string>()
     const schedules: [number, string][] = []
     const origins: [number, number][] = []
+    const saving: number[] = []
     const durations = new Float32Array(from < this.#durations.length ? rows.length / STORED_INTS : 0)
     let length = 0
     for (let slot = from; slot < end; slot++) {
@@ -400,6 +409,7 @@ export class JobTable {
       if (schedule !== undefined) schedules.push([this.double(slot, NUMBER), schedule])
       const origin = this.#origins.size === 0 ? undefined : this.#origins.get(this.double(slot, NUMBER))
       if (origin !== undefined) origins.push([this.double(slot, NUMBER), origin])
+      if (this.saving.size > 0 && this.saving.has(this.double(slot, NUMBER))) saving.push(this.double(slot, NUMBER))
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
@@ -407,17 +417,19 @@ export class JobTable {
     }
     const part: TablePart = [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
     const hasDurations = durations.some((duration) => duration > 0)
-    if (hasDurations || schedules.length + origins.length > 0)
+    if (hasDurations || schedules.length + origins.length + saving.length > 0)
       part.push(hasDurations ? new Uint8Array(durations.buffer, 0, (4 * length) / STORED_INTS) : null, schedules)
-    if (origins.length > 0) part.push(origins)
+    if (origins.length + saving.length > 0) part.push(origins)
+    if (saving.length > 0) part.push(saving)
     return part
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
-  load([bytes, tenants, durations, schedules = [], origins = []]: TablePart): void {
+  load([bytes, tenants, durations, schedules = [], origins = [], saving = []]: TablePart): void {
     const floats = durations && new DataView(durations.buffer, durations.byteOffset, durations.length)
     for (const [job, schedule] of schedules) this.schedules.set(job, schedule)
     for (const [job, origin] of origins) this.#origins.set(job, origin)
+    for (const job of saving) this.saving.add(job)
     const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
     for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {

@@ -184,7 +184,18 @@ export function visitRows(key: Uint8Array, visit: (row: Row, from: number, to: n
 
 /** If this were less than half of the stored size, cleaning would never end. */
 export const noteBytes = (note: StoredNote): number =>
-  Array.isArray(note) ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') : note ? note.length : 0
+  Array.isArray(note)
+    ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') + (note[2]?.length ?? 0)
+    : note
+      ? note.length
+      : 0
+
+export const savedOf = (note: StoredNote | undefined): Uint8Array | undefined =>
+  Array.isArray(note) ? note[2] : undefined
+
+/** The note's error, with this state. */
+export const withState = (note: StoredNote | undefined, saved: Uint8Array): JobNote =>
+  Array.isArray(note) ? [note[0], note[1], saved] : ['', null, saved]
 
 const NO_HEADERS: Record<string, unknown> = {}
 const NO_OPTIONS = jobHeaderOf({})

@@ -11,7 +11,16 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
-import { type Entry, type EntryHead, headersOf, itemsOf, newJobOf, noteBytes, type Row } from './queue-format.js'
+import {
+  type Entry,
+  type EntryHead,
+  headersOf,
+  itemsOf,
+  newJobOf,
+  noteBytes,
+  type Row,
+  savedOf,
+} from './queue-format.js'
 import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned } from './queue-records.js'
 
 /** How many duplicates are remembered for the callers that ask about their `add`. */
@@ -155,7 +164,7 @@ export class QueueReplay {
     if (copy !== undefined) table.setDouble(slot, RECORD_AT, offset)
     if (note === undefined) return
     table.setDouble(slot, NOTE_AT, note === null ? -1 : offset)
-    table.setNoteBytes(slot, noteBytes(note))
+    table.setNote(slot, noteBytes(note), savedOf(note) !== undefined)
   }
 
   /** A part has no leases. The rows that had them are missing only if the log is damaged, or has lost its end after a trim. */

@@ -3,6 +3,8 @@
 import { types } from 'node:util'
 import { MEMBER_NAME_MAX, shown, WalrusError } from '@walrus-log/core'
 import {
+  DELAY_MS_MAX,
+  isDelay,
   JOB_STATES,
   KEPT_JOBS_MAX,
   ON_DONE,
@@ -14,6 +16,7 @@ import {
   type QueueSettings,
   REQUEST_JOBS_MAX,
   RESULT_BYTES_MAX,
+  SAVED_BYTES_MAX,
 } from '../../common/queue.js'
 
 type Check = (value: unknown) => boolean
@@ -21,8 +24,6 @@ type Check = (value: unknown) => boolean
 /** Longer than any id that `add` accepts or an occurrence gets. A record's key can be any length. */
 export const ID_LENGTH_MAX = 65_536
 export const ERROR_TEXT_MAX = 8192
-/** A hundred years. */
-export const DELAY_MS_MAX = 100 * 365 * 86_400_000
 
 const isWithin = (min: number, max: number) => (value: unknown) =>
   typeof value === 'number' && value >= min && value <= max
@@ -38,7 +39,6 @@ const isHooks = isOptional(isWhole(0, ON_DONE | ON_FAILED))
 const PAGE = { limit: isWhole(1, REQUEST_JOBS_MAX), after: (value: unknown) => value === null || isCount(value) }
 const isState: Check = (value) => JOB_STATES.includes(value as never)
 const isClearable: Check = (value) => isState(value) && value !== 'running'
-export const isDelay = isWithin(0, DELAY_MS_MAX) as (value: unknown) => value is number
 
 /** A worker may still list the jobs of a higher `parallel`, and as many that are ending. */
 function isList(isItem: Check): Check {
@@ -111,6 +111,14 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
     hooks: isHooks,
     heard: isOptional(isList(isTuple(isCount, Number.isFinite))),
   },
+  save: {
+    worker: isCount,
+    job: isCount,
+    sequence: isCount,
+    mark: Number.isInteger,
+    number: isCount,
+    saved: isBytes(SAVED_BYTES_MAX),
+  },
   wake: { worker: isCount, sequence: isCount },
   beat: {
     worker: isCount,
@@ -140,6 +148,7 @@ const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {
   find: { id: isId },
   remove: { id: isId, job: isCount },
   useRevisions: {},
+  useSaves: {},
   counts: {},
   status: {},
   list: { state: (value) => isState(value) || value === 'unfinished', tenant: isOptional(isId), ...PAGE },

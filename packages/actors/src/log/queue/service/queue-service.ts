@@ -24,6 +24,7 @@ import { ANSWER_BYTES, QueueViews } from './queue-views.js'
 import { noRoomError, QueueWarnings } from './queue-warnings.js'
 import { type Call, QueueWorkers, type Take } from './queue-workers.js'
 import { ResultWaits, WAIT_TICKS } from './result-waits.js'
+import { mergeStates, savedBytesOf, saveState, statesOf } from './saved-states.js'
 
 /** The limit on the unanswered requests that are not a worker's. Waits for results have a lower one, so that they leave room for the others. */
 const CALLS_MAX = 110_000
@@ -35,6 +36,8 @@ const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
 /** About what the row of a retried job takes. */
 const RETRY_BYTES = 32
+/** About what a save takes beside its state, with its entry and an earlier error. */
+const SAVE_BYTES = 1024
 const NEVER = Number.POSITIVE_INFINITY
 
 type OpenCall = Call & { reject(error: unknown): void }
@@ -214,6 +217,7 @@ export class QueueService {
       const answering = isPromise(applied) ? await applied : applied
       if (answering !== undefined) answers.push([item as Call, answering])
     }
+    if (state.changes.unmerged.size > 0) await mergeStates(store)
     // Otherwise the jobs that the outcomes push beyond a bound would need an entry of their own. Other answers may be about those jobs.
     if (this.#mayExpire && answers.length > 0 && answers.every(isReport)) state.expireOlder(nowMs)
     if (store.cleaner.isDue) await store.cleaner.clean()
@@ -316,8 +320,20 @@ export class QueueService {
   #fits(request: QueueOperation): boolean {
     const { room } = this.#store
     if (request.op === 'retryAll') return !room.isExhausted && room.spend(request.limit * RETRY_BYTES)
-    if (request.op !== 'report') return !room.isExhausted || !isQueueChange(request)
-    return !room.isExhausted && room.spend(request.outcomes.reduce((sum, outcome) => sum + noteBytes(outcome[4]), 0))
+    if (request.op !== 'report' && request.op !== 'save' && !isQueueChange(request)) return true
+    return !room.isExhausted && room.spend(this.#noteBytesOf(request))
+  }
+
+  /** The size of the notes that the request would store. */
+  #noteBytesOf(request: QueueOperation): number {
+    const { table } = this.#store.state
+    if (request.op === 'save') return request.saved.length + SAVE_BYTES
+    if (request.op === 'retry') return savedBytesOf(table, request.job)
+    if (request.op !== 'report') return 0
+    let bytes = 0
+    for (const { 0: job, 4: note } of request.outcomes)
+      bytes += noteBytes(note) + (Array.isArray(note) ? savedBytesOf(table, job) : 0)
+    return bytes
   }
 
   /** Leaves reports for the next turn if their results would make the entry too large. */
@@ -325,8 +341,7 @@ export class QueueService {
     let bytes = 0
     const end = this.#inbox.findIndex((item) => {
       if (bytes >= ANSWER_BYTES) return true
-      if (typeof item !== 'function' && item.request.op === 'report')
-        for (const outcome of item.request.outcomes) bytes += noteBytes(outcome[4])
+      if (typeof item !== 'function') bytes += this.#noteBytesOf(item.request)
       return false
     })
     this.#hasLeftCalls = end >= 0
@@ -398,7 +413,10 @@ export class QueueService {
     for (const take of takes) {
       const slots = take.granted.map((job) => table.slotOf(job))
       let records: (JobRecord | null)[] = []
+      let states: (Uint8Array | undefined)[] | undefined
       try {
+        if (table.saving.size > 0 && take.granted.some((job) => table.saving.has(job)))
+          states = await statesOf(this.#store, slots)
         // Without a pause, an offered job shares a message with its add's acknowledgement.
         const taken = lookup.take(table, slots)
         records = isPromise(taken) ? await taken : taken
@@ -409,7 +427,15 @@ export class QueueService {
       }
       const grants = records.map((record, index): Grant => {
         const slot = slots[index]
-        return [take.granted[index], table.int(slot, TRIES), table.crashesOf(slot), record, table.int(slot, ID_HASH)]
+        const grant: Grant = [
+          take.granted[index],
+          table.int(slot, TRIES),
+          table.crashesOf(slot),
+          record,
+          table.int(slot, ID_HASH),
+        ]
+        if (states?.[index] !== undefined) grant.push(states[index])
+        return grant
       })
       if (grants.length > 0)
         take.reply.grants = this.#port.isHere?.(take.call.request.worker)
@@ -437,6 +463,8 @@ export class QueueService {
         const notices = workers.report(request, nowMs)
         return () => notices
       }
+      case 'save':
+        return saveState(this.#store, request).then((isStored) => () => isStored)
       case 'wake':
         workers.wake(request)
         break
@@ -532,6 +560,8 @@ export class QueueService {
       const jobs = slots.map((slot) => state.table.double(slot, NUMBER))
       const awaited = jobs.findLast((job) => this.#workers.notices.isAwaited(job, nowMs))
       if (awaited !== undefined) return void this.#retries.push([awaited, call])
+      if (!this.#store.room.spend(jobs.reduce((sum, job) => sum + savedBytesOf(state.table, job), 0)))
+        throw noRoomError(this.#target.topic)
       for (const slot of slots) state.retry(slot, nowMs)
       return () => ({ count: slots.length, after })
     } catch (error) {

@@ -1,7 +1,7 @@
 // The entry point of a queue's service, for a host, a node and the test kit.
 
 import { closedError } from '../../common/errors.js'
-import type { QueuePort, QueueRequest } from '../../common/queue.js'
+import { isFeatureRequest, type QueuePort, type QueueRequest } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { checkQueueRequest } from './queue-requests.js'
 import { QueueService } from './queue-service.js'
@@ -25,7 +25,7 @@ export class QueueServices {
       checkQueueRequest(request)
       if (this.#isClosed) throw closedError()
       if (request.op === 'clock') return Promise.resolve(this.#port.clock.dateMs())
-      if (request.op === 'useRevisions') return Promise.resolve(null)
+      if (isFeatureRequest(request)) return Promise.resolve(null)
       return (this.#services.get(keyOf(request)) ?? this.#start(request)).handle(request, process)
     } catch (error) {
       return Promise.reject(error)

@@ -29,7 +29,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
-import { noteBytes, type StoredNote } from './queue-format.js'
+import { noteBytes, type StoredNote, savedOf, withState } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
 import { SlotIndex } from './slot-index.js'
 
@@ -71,6 +71,8 @@ export function yieldsId(table: JobTable, settings: QueueSettings, slot: number,
 export class Changes {
   /** The jobs with a new state, and their new notes. */
   readonly jobs = new Map<number, StoredNote | undefined>()
+  /** The jobs whose new notes still lack their saved states. See `mergeStates`. */
+  readonly unmerged = new Set<number>()
   readonly removed: number[] = []
   readonly duplicates: number[] = []
   /** The first words of the id hashes of the jobs that were removed, have lost their ids, or no longer keep another job waiting. */
@@ -317,15 +319,37 @@ export class QueueState {
   /** Makes the next entry store the job. Without a `note`, it keeps the one that it has. */
   store(slot: number, note?: StoredNote): void {
     const number = this.table.double(slot, NUMBER)
-    if (note !== undefined) this.#setNoteBytes(slot, noteBytes(note))
+    if (note !== undefined) this.#setNote(slot, note)
     if (note !== undefined || !this.changes.jobs.has(number)) this.changes.jobs.set(number, note)
   }
 
-  #setNoteBytes(slot: number, bytes: number): void {
+  /** Like `store`, but the job keeps its saved state. */
+  #storeError(slot: number, note: JobNote): void {
+    const number = this.table.double(slot, NUMBER)
+    const saved = savedOf(this.changes.jobs.get(number))
+    if (saved !== undefined) return this.store(slot, withState(note, saved))
+    if (this.table.saving.has(number)) this.changes.unmerged.add(number)
+    this.store(slot, note)
+  }
+
+  /** A running job has got further, so its crashes are no longer in a row. */
+  save(slot: number, number: number, note: JobNote): void {
     const { table } = this
+    const lease = table.leases.get(table.double(slot, NUMBER))!
+    lease[4] ??= 0
+    lease[5] = false
+    lease[6] ??= false
+    lease[7] = number
+    table.setState(slot, RUNNING, 0, table.double(slot, TIME_MS))
+    this.store(slot, note)
+  }
+
+  #setNote(slot: number, note: StoredNote): void {
+    const { table } = this
+    const bytes = noteBytes(note)
     const state = table.stateOf(slot)
     if (state >= DONE && !table.isHidden(slot)) this.finishedBytes[state] += bytes - table.int(slot, NOTE_BYTES)
-    table.setNoteBytes(slot, bytes)
+    table.setNote(slot, bytes, savedOf(note) !== undefined)
   }
 
   /** Removes the job, even if it has a notice. */
@@ -532,7 +556,8 @@ export class QueueState {
       this.#move(slot, finished, Number((this.hooks & hookOf(finished)) !== 0), nowMs)
     else this.#move(slot, DELAYED, 0, nowMs + delayMs)
     if (isFailure && !lease[3]) table.setInt(slot, TRIES, table.int(slot, TRIES) + 1)
-    this.store(slot, (isFailure || kind === 'done') && !lease[3] ? note : undefined)
+    if (isFailure && !lease[3]) this.#storeError(slot, note)
+    else this.store(slot, kind === 'done' && !lease[3] ? note : undefined)
     if (lease[6]) this.#hideOrDrop(slot)
   }
 
@@ -551,6 +576,6 @@ export class QueueState {
     this.table.setInt(slot, TRIES, 0)
     this.#move(slot, DELAYED, 0, nowMs)
     this.#readyDue(nowMs)
-    this.store(slot, null)
+    this.#storeError(slot, null)
   }
 }

@@ -14,7 +14,7 @@ import {
   WAITING,
 } from './job-table.js'
 import { type CleanerPort, QueueCleaner } from './queue-cleaner.js'
-import { encodeEntry, itemsOf, newJobOf, type Offer, type Row, rowOf } from './queue-format.js'
+import { encodeEntry, itemsOf, newJobOf, type Offer, type Row, rowOf, type StoredNote } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
 import { QueueRoom } from './queue-room.js'
@@ -200,6 +200,12 @@ export class QueueStore {
     return isFreed || state.find(idHash) >= 0 || this.fill >= 1 ? -1 : this.seen
   }
 
+  /** The job's note, if the log may not have it yet. */
+  unwrittenNoteOf(job: number): StoredNote | undefined {
+    const note = this.state.changes.jobs.get(job)
+    return note === undefined ? this.#writing?.jobs.get(job) : note
+  }
+
   /** The jobs as a share of those at which `add` is refused. */
   get fill(): number {
     return ((INDEXED_JOBS_MAX / JOBS_MAX) * this.state.table.size) / this.#jobsMax
@@ -258,6 +264,7 @@ export class QueueStore {
     const part = this.#isCheckpointDue ? this.#nextPart(hidden) : null
     const { changes } = state
     const { removed, duplicates } = changes
+    assert(changes.unmerged.size === 0, 'no entry drops a saved state')
     const rows: Row[] = []
     const slots: number[] = []
     changes.jobs.forEach((note, number) => {

@@ -19,6 +19,10 @@ export const ANSWER_BYTES = 8 * 1024 * 1024
 /** Copies a view, or a thread would be sent its whole buffer. */
 const own = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
 
+/** Leaves out the saved state. */
+const errorIn = ([error, stack, saved]: Extract<JobNote, unknown[]>): JobNote =>
+  saved !== undefined && error === '' ? null : [error, stack]
+
 /** The slots of the jobs beyond `after`, by rising or falling number. It takes a pass over the table. Large jobs shorten the page. */
 export function pageOf(
   table: JobTable,
@@ -91,11 +95,12 @@ export class QueueViews {
       timeMs: table.double(slot, TIME_MS),
       progress: state === RUNNING ? this.#progressOf(job) : null,
       record: record && [record[0], record[1], own(record[2]), own(record[3])],
-      note: Array.isArray(note) ? note : own(note),
+      note: Array.isArray(note) ? errorIn(note) : own(note),
       // A damaged result must not pass for none.
       isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
       isCancelling: table.leases.get(job)?.[3] === true,
     }
+    if (Array.isArray(note) && note[2] !== undefined) sent.saved = new Uint8Array(note[2])
     if (state === RUNNING && table.hasLostId(slot)) sent.isSuperseded = true
     const durationMs = record === null ? undefined : table.durationMsOf(slot)
     if (durationMs !== undefined) sent.durationMs = durationMs

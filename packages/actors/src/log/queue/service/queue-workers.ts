@@ -18,6 +18,7 @@ import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS, WAITING } from './job-
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
 import { ANSWER_BYTES } from './queue-views.js'
+import { savedBytesOf } from './saved-states.js'
 
 /** A worker is dead after more checks than this without a request. They are counted, so that a pause of the service blames nobody. */
 const SILENT_TICKS_MAX = 5
@@ -441,7 +442,7 @@ export class QueueWorkers {
         state.start(slot, [worker.id, worker.process, worker.sequence, false, 0], nowMs)
         if (take.call.request.isBeside) this.#markBeside(job)
         take.granted.push(job)
-        take.bytes += state.table.int(slot, RECORD_BYTES)
+        take.bytes += state.table.int(slot, RECORD_BYTES) + savedBytesOf(state.table, job)
         take.takesSuspect &&= !isSuspect
         worker.jobs.set(job, null)
         worker.grantedAt = worker.sequence

@@ -1,0 +1,219 @@
+import { backoffMs, isError, systemErrorCode, type Timer, unlessAborted, WalrusError } from '@walrus-log/core'
+import { ownBytes } from '../log/queue/job-context.js'
+import { abortedError, type HandlerThreads, type JobRun, type ThreadsSpec } from '../log/queue/job-run.js'
+import { withinDeadline } from '../runtime/deadline.js'
+import { spawnFailed } from '../runtime/threads/module-loader.js'
+import { emitWarning } from '../runtime/threads/thread-warnings.js'
+import { after, performance, setImmediate } from '../runtime/timers.js'
+import { activeTrace, outsideTrace } from '../runtime/tracing/active-context.js'
+import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
+import type { Cell } from '../system/kernel/cell.js'
+import { defineActor } from '../system/kernel/define-actor.js'
+import type { Kernel } from '../system/kernel/kernel.js'
+import type { ActorRef } from '../system/kernel/ref.js'
+import type { Answer, JobRunner, RunnerArgs, WorkerInbox } from './job-messages.js'
+
+const RUNNER = new URL('./job.actor.js', import.meta.url)
+/** How long an aborted handler has to return, and then how long its thread has to end. */
+const GRACE_MS = 1000
+const IDLE_MS = 10_000
+const LOAD_MS_MAX = 60_000
+/** A used thread that has not begun its job by then is blocked by what an earlier job has left behind. */
+const BEGIN_MS_MAX = 5000
+/** The pause after a thread could not be started. */
+const PAUSE_MS_MIN = 1000
+const PAUSE_MS_MAX = 10_000
+const FOREVER = { timeoutMs: Number.POSITIVE_INFINITY }
+
+type Runner = ActorRef<JobRunner>
+
+/** Why a call has no answer. */
+class Lost {
+  readonly cause: unknown
+
+  constructor(cause: unknown) {
+    this.cause = cause
+  }
+}
+
+/**
+ * One worker's threads. Each is a pinned actor, and a child of the worker's inbox.
+ *
+ * Invariants: a thread runs one job at a time; it is in `#idle` only if its last job has returned without an abort; a call ends only after its
+ * handler has, unless that is in native code; a job is blamed only for a thread that has run no other.
+ */
+export class JobThreads implements HandlerThreads {
+  readonly #kernel: Kernel
+  readonly #spec: ThreadsSpec
+  readonly #inbox: ActorRef<WorkerInbox>
+  readonly #parent: Cell
+  /** The last one is used first, so that the others end. */
+  readonly #idle = new Map<Runner, Timer>()
+  readonly #runs = new Map<number, JobRun>()
+  #calls = 0
+  #threads = 0
+  #hasLoaded = false
+  /** The failed starts in a row, and when the next may be tried. */
+  #failures = 0
+  #pausedUntilMs = 0
+
+  constructor(kernel: Kernel, spec: ThreadsSpec) {
+    this.#kernel = kernel
+    this.#spec = spec
+    const handlers: WorkerInbox = {
+      progress: (call, progress) => this.#runs.get(call)?.setProgress(new Uint8Array(progress)),
+      save: async (call, state) => {
+        const run = this.#runs.get(call)
+        if (run === undefined) return { error: abortedError('its call has ended'), isAborted: true }
+        const refuse = (error: Error) => ({ error, isAborted: run.signal.aborted })
+        return run.save(new Uint8Array(state)).then(() => null, refuse)
+      },
+    }
+    const options = { reentrant: true, overlapMax: Number.MAX_SAFE_INTEGER }
+    this.#inbox = kernel.spawnHere(defineActor<WorkerInbox>(() => handlers, options))
+    this.#parent = kernel.cells.find(this.#inbox.address.slot, this.#inbox.address.life)!
+  }
+
+  call(run: JobRun, input: Uint8Array | null): Promise<Uint8Array | null | Error> {
+    const trace = activeTrace() ?? null
+    return outsideTrace(() => this.#call(run, input, trace))
+  }
+
+  async #call(run: JobRun, input: Uint8Array | null, trace: TraceHeaders | null): Promise<Uint8Array | null | Error> {
+    const used = this.#takeIdle()
+    let answer = used === undefined ? undefined : await this.#runOn(used, true, run, input, trace)
+    // An earlier job may have left the leak or the timer that has ended the thread.
+    if (answer === undefined || answer instanceof Lost) {
+      await run.untilSaved()
+      const fresh = await this.#start(run)
+      if (fresh === undefined) return null
+      answer = await this.#runOn(fresh, false, run, input, trace)
+    }
+    if (answer instanceof Lost) {
+      const message = "the job's thread has ended, and had run no other job; see the cause"
+      throw new WalrusError('HANDLER_CRASHED', message, { cause: answer.cause })
+    }
+    if (Array.isArray(answer)) throw answer[0]
+    if (typeof answer !== 'number') return answer === null || isError(answer) ? answer : ownBytes(answer)
+    run.postpone(answer)
+    return null
+  }
+
+  #takeIdle(): Runner | undefined {
+    const [runner, timer] = [...this.#idle].at(-1) ?? []
+    timer?.cancel()
+    this.#idle.delete(runner!)
+    return runner
+  }
+
+  /** Rejects with the signal's reason once the thread has ended. */
+  async #runOn(
+    runner: Runner,
+    isUsed: boolean,
+    run: JobRun,
+    input: Uint8Array | null,
+    trace: TraceHeaders | null,
+  ): Promise<Answer | Lost> {
+    const call = ++this.#calls
+    const { timeoutMs } = this.#spec.options
+    const asked = runner.ask
+      .with(FOREVER)
+      .run(call, run.id, run.tenant ?? null, run.attempt, run.saved ?? null, input, trace)
+    const timers: Timer[] = []
+    this.#runs.set(call, run)
+    const answer = await new Promise<Answer | Lost>((resolve) => {
+      const maybeGiveUp = (): boolean => {
+        const isBlocked = isUsed && this.#kernel.outbox.bytesWaiting(runner.address) > 0
+        if (isBlocked) resolve(new Lost(undefined))
+        return isBlocked
+      }
+      const timeOut = (): unknown => this.#runs.has(call) && !maybeGiveUp() && run.timeOut()
+      if (isUsed) timers.push(after(BEGIN_MS_MAX, maybeGiveUp))
+      // If this thread was blocked, an answer that came in time has yet to be read.
+      if (timeoutMs !== undefined) timers.push(after(timeoutMs, () => setImmediate(() => setImmediate(timeOut))))
+      run.onAbort = () => resolve(new Lost(undefined))
+      if (run.isAborted) run.onAbort()
+      asked.then(resolve, (error: Error) => resolve(new Lost(error.cause ?? error)))
+    })
+    for (const timer of timers) timer.cancel()
+    this.#runs.delete(call)
+    run.onAbort = undefined
+    if (!(answer instanceof Lost)) {
+      this.#idle.set(
+        runner,
+        after(IDLE_MS, () => this.#idle.delete(runner) && this.#end(runner, false)),
+      )
+      return answer
+    }
+    const { signal } = run
+    if (signal.aborted) runner.tell.abort(signal.reason)
+    // The thread is not used again, because the handler may have left work behind.
+    await this.#end(runner, !signal.aborted || !(await withinDeadline(Promise.allSettled([asked]), GRACE_MS)))
+    signal.throwIfAborted()
+    return answer
+  }
+
+  /** A failure is never the job's fault, so it ends the run without blame. */
+  async #start(run: JobRun): Promise<Runner | undefined> {
+    const { signal } = run
+    const { url, topic } = this.#spec
+    const pauseMs = this.#pausedUntilMs - performance.now()
+    if (pauseMs > 0) await unlessAborted(signal, new Promise<void>((resolve): Timer => after(pauseMs, resolve)))
+    signal.throwIfAborted()
+    let runner: Runner | undefined
+    try {
+      runner = await this.#spawn()
+      const error = await runner.ask.with({ timeoutMs: LOAD_MS_MAX, signal }).load(url)
+      if (error !== null) throw error
+      this.#hasLoaded = true
+      this.#failures = 0
+      return runner
+    } catch (thrown) {
+      if (runner !== undefined) await this.#end(runner, true)
+      signal.throwIfAborted()
+      const error = startErrorOf(url, thrown as Error)
+      // If only threads are short, another start may still succeed.
+      const isHopeless = !this.#hasLoaded && (runner !== undefined || !this.#parent.children?.size)
+      run.end(isHopeless ? 'release' : 'postpone', PAUSE_MS_MIN)
+      if (isHopeless) return void this.#spec.onBroken(error)
+      const words = `a worker of queue ${topic.name} cannot start a thread, and keeps trying: ${error.message}`
+      if (this.#failures === 0) emitWarning({ words, code: 'WALRUS_QUEUE_FAILED' })
+      this.#pausedUntilMs = performance.now() + backoffMs(this.#failures++, PAUSE_MS_MIN, PAUSE_MS_MAX)
+      return undefined
+    }
+  }
+
+  async #spawn(): Promise<Runner> {
+    const { topic, options } = this.#spec
+    const args: RunnerArgs = { topic: { name: topic.name, codec: topic.codec }, inbox: this.#inbox }
+    const name = `${topic.name.slice(0, 150)} job thread ${++this.#threads}`
+    const spawnOptions = { name, args, supervision: { onFailure: 'stop' as const } }
+    const spawning = this.#kernel.spawner.spawn(this.#parent, String(RUNNER), spawnOptions, options.resourceLimits)
+    return (await spawning) as unknown as Runner
+  }
+
+  /** Unless it `isStuck`, the thread first settles its appends and exports its spans. */
+  async #end(runner: Runner, isStuck: boolean): Promise<void> {
+    const ended = this.#kernel.kill(runner)
+    if (!isStuck && (await withinDeadline(ended, GRACE_MS))) return
+    this.#kernel.endings.endAtParent(runner.address, true, true)
+    if (await withinDeadline(ended, GRACE_MS)) return
+    const words = `a thread of queue ${this.#spec.topic.name} is in native code, and cannot end before that returns; its job may run twice at once, so prefer asynchronous calls that take the signal`
+    emitWarning({ words, code: 'WALRUS_QUEUE_FAILED' })
+  }
+
+  async close(): Promise<void> {
+    const idle = [...this.#idle]
+    this.#idle.clear()
+    for (const [, timer] of idle) timer.cancel()
+    await Promise.all(idle.map(([runner]) => this.#end(runner, false)))
+    void this.#kernel.kill(this.#inbox)
+  }
+}
+
+function startErrorOf(url: string, error: Error): Error {
+  const code = systemErrorCode(error)
+  if (code === 'SPAWN_FAILED') return error
+  if (code === 'ASK_TIMEOUT') return spawnFailed(url, `it did not load within ${LOAD_MS_MAX / 1000} s`)
+  return spawnFailed(url, 'its thread ended while it was loading; see the cause', error.cause ?? error)
+}
