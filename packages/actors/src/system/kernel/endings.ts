@@ -8,7 +8,7 @@ import type { KernelParts } from './parts.js'
 import { type ActorRef, checkRef } from './ref.js'
 
 /** How long a killed actor in another thread has to end before its thread is terminated. */
-const KILL_GRACE_MS = 2_000
+export const KILL_GRACE_MS = 2_000
 
 /** Ends an actor on request, in whichever thread it runs, and notifies the callers that wait for it. */
 export class Endings {

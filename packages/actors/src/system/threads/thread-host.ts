@@ -3,8 +3,9 @@ import { type PoolGauge, type PoolGauges, WalrusError } from '@walrus-log/core'
 import { type StartedThread, startThread } from '../../runtime/threads/start-thread.js'
 import type { ThreadCode } from '../../runtime/threads/thread-flags.js'
 import { receiveWarnings } from '../../runtime/threads/thread-warnings.js'
-import { clearTimeout, setTimeout } from '../../runtime/timers.js'
+import { after, clearTimeout, setTimeout } from '../../runtime/timers.js'
 import type { End } from '../kernel/definition.js'
+import { KILL_GRACE_MS } from '../kernel/endings.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
 import { ringBytesAt } from '../transport/lane-rings.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
@@ -56,6 +57,8 @@ interface Entry {
   readonly thread: number
   readonly options: PlaceOptions
   life: number
+  /** The thread of a pinned actor's parent. */
+  parent?: number | undefined
   /** The thread is running or starting. */
   isUp: boolean
   /** Undefined before the thread is started, and for an attached thread. */
@@ -154,7 +157,7 @@ export class ThreadHost implements Threads {
   async place(options: PlaceOptions, from = 0): Promise<number> {
     if (this.#isClosing) throw closed()
     if (options.placement === 'pinned') {
-      const { thread, ready } = this.#start(options)
+      const { thread, ready } = Object.assign(this.#start(options), { parent: from })
       // No caller learns the number of a thread that fails to start, so release it here.
       ready.catch(() => this.release(thread, false))
       return ready
@@ -323,7 +326,16 @@ export class ThreadHost implements Threads {
     this.#emit({ type: 'thread-ended', thread, name: entry.options.name, end })
     if (entry.isReleased) this.#forget(entry)
     this.#shared.onThreadEnded(thread)
+    for (const child of this.#entries.values()) if (child.parent === thread) this.#endOrphan(child)
     this.#transport.endTurn()
+  }
+
+  /** An actor ends when its parent's thread does. If it is blocked, no kernel is left to terminate its thread. */
+  #endOrphan(entry: Entry): void {
+    entry.parent = undefined
+    after(KILL_GRACE_MS, () => {
+      if (this.#entries.get(entry.thread) === entry && !entry.isEmpty) this.release(entry.thread, true)
+    })
   }
 
   /** The other running threads, including newly attached ones that have no entry yet. */
