@@ -37,7 +37,8 @@ test.each([
     })),
   )
   queue.work(
-    async ({ does }, { signal }) => {
+    async ({ does }, { signal, save }) => {
+      if (does === 'retry' || does === 'fail') await save('half')
       if (does === 'hang') await new Promise((resolve) => signal.addEventListener('abort', resolve))
       else if (does !== 'finish') throw new Error(does)
     },
@@ -56,6 +57,7 @@ test.each([
     0,
     'left out the finished jobs of queue jobs: 1 done, 1 failed, 0 cancelled',
     'left out the failed attempts of 1 job of queue jobs; they begin again with the first',
+    'left out the saved states of 1 job of queue jobs; they start from the beginning',
     'left out that queue jobs is paused; pause the copy before its workers start',
     expect.stringContaining('left out the limits'),
   ])

@@ -57,6 +57,20 @@ test('a cancelled job whose handler hangs does not look untouched', async () => 
   await expect(queue.result('hung')).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
 })
 
+test('a saved state is shown, from the service and from the files', async () => {
+  const dir = temporaryDirectory()
+  const application = await Walrus.open(dir, { shared: true })
+  onTestFinished(() => application.close())
+  const queue = await application.queue('imports')
+  queue.work((_input, { save, postpone }) => save({ row: 7 }).then(() => postpone(3_600_000)))
+  await queue.add({}, { id: 'long' })
+  await expect.poll(() => queue.counts()).toMatchObject({ delayed: 1 })
+  const { text, json } = commandsOn('--dir', dir)
+  expect(await text('queue get imports long')).toContain('\nsaved     {"row":7}\n')
+  await application.close()
+  expect((await json('queue get imports long')).job.saved.text).toBe('{"row":7}')
+})
+
 test('it joins a shared log', async () => {
   const dir = temporaryDirectory()
   const application = await Walrus.open(dir, { shared: true })

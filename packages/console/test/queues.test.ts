@@ -31,6 +31,15 @@ function changeStatus(queue: object, change: (status: { nowMs: number }) => obje
   onTestFinished(() => spy.mockRestore())
 }
 
+/** Returns the name of a queue whose job `long` has saved this state, and is postponed. */
+async function startSaved(walrus: Walrus, state: unknown): Promise<string> {
+  const queue = await walrus.queue('imports')
+  queue.work((_input, { save, postpone }) => save(state).then(() => postpone(DAY_MS)))
+  await queue.add({}, { id: 'long' })
+  await expect.poll(() => queue.counts()).toMatchObject({ delayed: 1 })
+  return queue.topic.name
+}
+
 test('the overview counts a queue as checked only once it has answered', async () => {
   const { walrus } = await openLog()
   const queue = await walrus.queue('reports')
@@ -106,6 +115,14 @@ test('values are shown as they are stored, and cut in a list', async () => {
   })
   expect((await run('job', { queue: 'q', id: 'large' })).input.text).toHaveLength(100_000)
   expect(await run('job', { queue: 'q', id: 'nothing' })).toBeNull()
+})
+
+test('a saved state is shown, and cut in a list', async () => {
+  const { walrus } = await openLog()
+  const queue = await startSaved(walrus, 'x'.repeat(1000))
+  const { run } = await openConsole(walrus)
+  expect((await run('job', { queue, id: 'long' })).saved.text).toBe(`"${'x'.repeat(1000)}"`)
+  expect((await run('jobs', { queue, state: 'delayed' })).jobs).toMatchObject([{ saved: { isCut: true } }])
 })
 
 test('`decode` applies to inputs, and an input that cannot be decoded hides no job', async () => {
@@ -275,6 +292,15 @@ test('a key search finds a job, and the list of all scheduled records has recurr
 })
 
 describe.skipIf(!hasChromium)('the page', () => {
+  test("shows a job's saved state", async () => {
+    const { walrus } = await openLog()
+    const queue = await startSaved(walrus, { row: 7 })
+    const page = await open((await openConsole(walrus)).url)
+    await visit(page, `queue?topic=${queue}&state=delayed`)
+    await row(page, 'Delayed jobs', 'long').getByRole('link', { name: 'long' }).click()
+    await shows(page.getByRole('region', { name: 'Saved state' }), '"row": 7')
+  })
+
   test('leads from the overview to a failed job, and retries, cancels, pauses and clears', async () => {
     const { walrus } = await openLog()
     const queue = await startQueue(walrus)
