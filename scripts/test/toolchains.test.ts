@@ -1,4 +1,4 @@
-// Exercises an append, a group and an entity under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run test:toolchains` runs all.
+// Exercises an append, a group, an entity and a job's module under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run test:toolchains` runs all.
 
 import { once } from 'node:events'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,8 +15,8 @@ import { Project, pack } from './toolchain-project.js'
 
 const DONE = 'handled 7, counted 7'
 const EDITED = 'handled 7, edited 7'
-const APP = ['exercise.cjs', 'counter.mjs', 'main.mjs']
-const TESTS = ['exercise.cjs', 'counter.mjs', 'suite.cjs']
+const APP = ['exercise.cjs', 'counter.mjs', 'job.mjs', 'main.mjs']
+const TESTS = ['exercise.cjs', 'counter.mjs', 'job.mjs', 'suite.cjs']
 const TYPESCRIPT = ['exercise.cjs', 'main.mts', 'src', 'tsconfig.json']
 const RELOADED = ['exercise.cjs', 'counter.mjs', 'send.mjs', 'log.mjs', 'offline.cjs']
 const WATCHED = [...RELOADED, 'watched.mjs']
@@ -257,7 +257,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
   })
 
   test('pm2 can run four instances and a worker on one log, and reload them under load', async () => {
-    const project = await install('pm2', ['counter.mjs', 'offline.cjs'], WORKER)
+    const project = await install('pm2', ['exercise.cjs', 'counter.mjs', 'job.mjs', 'offline.cjs'], WORKER)
     const env = { ...offline(project), PM2_HOME: join(project.directory, '.pm2') }
     const file = join(project.directory, 'acknowledged')
     writeFileSync(file, '')

@@ -3,7 +3,7 @@ import { Controller, Get, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { LogService } from './log.service.js'
 
-const { respond } = createRequire(import.meta.url)('./exercise.cjs')
+const { respond, runJob } = createRequire(import.meta.url)('./exercise.cjs')
 
 @Controller()
 class JobsController {
@@ -11,6 +11,7 @@ class JobsController {
   async jobs(): Promise<string> {
     const { walrus, emails } = app.get(LogService)
     const counters = await walrus.entities(new URL('./counter.mjs', import.meta.url), { topic: 'counters' })
+    await runJob(walrus, new URL('./job.mjs', import.meta.url))
     return respond({ walrus, emails, counters })
   }
 }

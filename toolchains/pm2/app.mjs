@@ -1,5 +1,6 @@
 import { appendFileSync } from 'node:fs'
 import { Walrus } from 'walrus-log'
+import { runJob } from './exercise.cjs'
 
 const walrus = await Walrus.open(process.env.WALRUS_DATA_DIR ?? './data', { shared: true })
 process.once('SIGINT', () => walrus.close().then(() => process.exit()))
@@ -15,6 +16,7 @@ const emails = await walrus.queue('emails')
 
 /** Notes each acknowledged record in a file, with the entity's answer and the result of a job. */
 async function serve() {
+  await runJob(walrus, new URL('./job.mjs', import.meta.url))
   for (let number = 0; !isClosing; number++) {
     const value = `${process.pid}.${number}`
     await requests.append(value)

@@ -4,9 +4,11 @@ const assert = require('node:assert')
 const { mkdtempSync } = require('node:fs')
 const { resolve } = require('node:path')
 const { pathToFileURL } = require('node:url')
-const { exercise } = require('./exercise.cjs')
+const { exercise, runJob } = require('./exercise.cjs')
 
 const DAY_MS = 86_400_000
+
+const urlOf = (file) => pathToFileURL(resolve(file))
 
 exports.addTests = ({ Walrus, defineJournaledActor, withTestKit }, { test, useFakeTimers, useRealTimers }) => {
   const counter = defineJournaledActor({
@@ -15,11 +17,12 @@ exports.addTests = ({ Walrus, defineJournaledActor, withTestKit }, { test, useFa
     commands: (_context, { persist }) => ({ add: (at) => persist({ at }, () => `counted ${at.getTime()}`) }),
   })
 
-  const onDisk = (definition) => async () => {
+  const onDisk = (definition, job) => async () => {
     const walrus = await Walrus.open(mkdtempSync('data-'))
     try {
       const counters = await walrus.entities(definition, { topic: 'counters' })
       assert.equal(await exercise(walrus, counters), 'handled 7, counted 7')
+      if (job) await runJob(walrus, job)
     } finally {
       await walrus.close()
     }
@@ -33,7 +36,7 @@ exports.addTests = ({ Walrus, defineJournaledActor, withTestKit }, { test, useFa
     })
   const cases = {
     'entities in this thread': onDisk(counter),
-    'entities in other threads': onDisk(pathToFileURL(resolve('counter.mjs'))),
+    'entities and a job in other threads': onDisk(urlOf('counter.mjs'), urlOf('job.mjs')),
     'the test kit': inKit,
   }
   // First with fake timers, so that the parts of the package that load on demand load under them.
