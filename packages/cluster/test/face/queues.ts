@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { threadId } from 'node:worker_threads'
 import { type QueueOptions, type QueueWorker, Walrus, type WorkOptions, withTestKit } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
 import { until } from '../../../core/test/support/waiting.js'
 import { type Input, Jobs, numbered, type Queue } from '../queue/jobs.js'
 import { temporaryDirectory } from '../support/temporary.js'
-import { type Host, numbers } from './hosts.js'
+import { type Host, numbers, programUrl } from './hosts.js'
 
 // The checks that kill nothing. ../queue/kills.test.ts has the others.
 
@@ -294,6 +295,23 @@ export function queueTests(host: Host | 'test kit'): void {
     expect(await queue.counts()).toMatchObject({ waiting: 0, running: 0, done: 1 })
     expect(jobs.starts()).toHaveLength(2)
   })
+
+  // A thread of the test kit cannot exit.
+  if (host !== 'test kit')
+    check("a module's job resumes after a handover, and after the end of its thread", async (scene) => {
+      const { queue, queues, until } = scene
+      const stepsOf = async () => ((await queue.get('import'))?.saved as { steps: number } | undefined)?.steps ?? 0
+      await using first = queues[2].work(programUrl('importer'))
+      await queue.add({}, { id: 'import' })
+      await until(async () => (await stepsOf()) >= 3)
+      await first.close({ deadlineMs: DAY_MS })
+      const steps = await stepsOf()
+      const errors: unknown[] = []
+      await using _second = queues[1].work(programUrl('importer'), { retryMs: (_, error) => errors.push(error) })
+      const result = await queue.result('import')
+      expect(result).toEqual({ steps, attempt: 2, threadId: expect.toSatisfy((id) => id !== threadId) })
+      expect([steps >= 3, errors, await stepsOf()]).toMatchObject([true, [{ code: 'HANDLER_CRASHED' }], 0])
+    })
 
   check('a backup has the results, the delayed jobs and the ids', async ({ name, queue, work, copy }) => {
     work(2)

@@ -54,7 +54,9 @@ test('a leader of 0.7.0 is not asked to record the feature revised-jobs', async 
   const use: Call = (client) => client.queue({ ...topic, op: 'useRevisions' })
   expect(await failureOf('0.7.0', use)).toMatchObject({
     code: 'UNKNOWN_MESSAGE',
-    message: expect.stringMatching(/keepFailedMax need all nodes to run walrus 0.8.0 or later; upgrade all nodes$/),
+    message: expect.stringMatching(
+      /keepFailedMax and save need all nodes to run walrus 0.8.0 or later; upgrade all nodes$/,
+    ),
   })
 })
 

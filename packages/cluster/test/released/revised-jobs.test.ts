@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { JobInfo, JobQueue, OpenOptions, QueueOptions, Walrus } from '@walrus-log/actors'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { openLog } from '../../../actors/test/log/fixture.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
@@ -44,7 +44,7 @@ async function expectRefusals(walrus: Walrus, advice: RegExp): Promise<void> {
   ]) {
     const error = await call().catch((error) => error)
     expect(error, `${call}`).toMatchObject({ code: 'UNKNOWN_MESSAGE', message: expect.stringMatching(advice) })
-    expect(error.message).toMatch(/replace, remove, overlap and keepFailedMax need .* walrus 0.8.0 or later/)
+    expect(error.message).toMatch(/replace, remove, overlap, keepFailedMax and save need .* walrus 0.8.0 or later/)
   }
   expect([await queue.list('waiting'), await queue.schedules()]).toMatchObject([[{ input: 'first' }], []])
 }
@@ -101,6 +101,36 @@ describe.runIf(EARLIER !== undefined)('0.7.0', () => {
     await expect.poll(() => queue.remove('kept')).toBe(true)
     expect((await join()).outcome).toMatch(LACKS)
     await walrus.close()
+    expect((await join()).outcome).toMatch(LACKS)
+  })
+
+  test.each(['its owner', 'a client'])('holds up a save in a shared log as %s, but no other job', async (role) => {
+    const directory = temporaryDirectory()
+    const join = () => openWithRelease(directory, { shared: true })
+    const owner = role === 'its owner' ? await join() : undefined
+    const walrus = await openShared(directory)
+    const earlier = owner ?? (await join())
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const queue = await walrus.queue('jobs')
+    const starts: unknown[] = []
+    queue.work(
+      async (input, { saved, save, postpone }) => {
+        if (input === 'short') return input
+        starts.push(saved)
+        return saved ?? save('halfway').then(() => postpone(0))
+      },
+      { parallel: 2 },
+    )
+    await queue.add('long', { id: 'long' })
+    await expect.poll(() => warn.mock.calls.join()).toMatch(/keeps trying.*save need .*finish the deploy/)
+    expect(await queue.result((await queue.add('short')).id)).toBe('short')
+    const job = await queue.get('long')
+    expect([job?.state, job?.saved, job?.error]).toEqual(['running', undefined, undefined])
+
+    await earlier.close()
+    expect([await queue.result('long'), starts]).toEqual(['halfway', [undefined, 'halfway']])
+    expect(await queue.get('long')).toMatchObject({ attempts: 1 })
     expect((await join()).outcome).toMatch(LACKS)
   })
 
