@@ -24,7 +24,7 @@ export type JobStart = [
 ]
 
 /** What `encodeResult` has returned, the delay of `postpone`, or what the handler has thrown. */
-export type Answer = Uint8Array | null | Error | number | [thrown: Error]
+export type Answer = Uint8Array | null | Error | number | [thrown: unknown]
 
 export interface JobRunner {
   load(url: string): Promise<Error | null>

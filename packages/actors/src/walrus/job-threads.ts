@@ -4,7 +4,7 @@ import { abortedError, type HandlerThreads, type JobRun, type ThreadsSpec } from
 import { withinDeadline } from '../runtime/deadline.js'
 import { spawnFailed } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
-import { after, performance, setImmediate } from '../runtime/timers.js'
+import { after, performance } from '../runtime/timers.js'
 import { activeTrace, outsideTrace } from '../runtime/tracing/active-context.js'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
 import type { Cell } from '../system/kernel/cell.js'
@@ -127,10 +127,8 @@ export class JobThreads implements HandlerThreads {
         if (isBlocked) resolve(new Lost(undefined))
         return isBlocked
       }
-      const timeOut = (): unknown => this.#runs.has(call) && !maybeGiveUp() && run.timeOut()
       if (isUsed) timers.push(after(BEGIN_MS_MAX, maybeGiveUp))
-      // If this thread was blocked, an answer that came in time has yet to be read.
-      if (timeoutMs !== undefined) timers.push(after(timeoutMs, () => setImmediate(() => setImmediate(timeOut))))
+      if (timeoutMs !== undefined) timers.push(run.limitThread(timeoutMs, () => maybeGiveUp() || run.timeOut()))
       run.onAbort = () => resolve(new Lost(undefined))
       if (run.isAborted) run.onAbort()
       asked.then(resolve, (error: Error) => resolve(new Lost(error.cause ?? error)))

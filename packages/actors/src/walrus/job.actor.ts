@@ -1,4 +1,4 @@
-import type { Timer } from '@walrus-log/core'
+import { fieldsOf, isError, type Timer } from '@walrus-log/core'
 import { contextOf, decodeValue, encodeResult, type RunLink } from '../log/queue/job-context.js'
 import type { WorkHandler } from '../log/queue/queue-options.js'
 import { codecOf } from '../log/values/codec.js'
@@ -17,6 +17,8 @@ import type { Answer, JobRunner, JobStart, RunnerArgs, WorkerInbox } from './job
 /** After a burst of this many values of `progress`, one is sent in each interval. A tight loop would otherwise keep the worker's thread busy. */
 const PROGRESS_BURST = 10
 const PROGRESS_MS = 100
+/** Half of a mailbox. */
+const WAITING_BYTES_MAX = 128 * 1024
 const FOREVER = { timeoutMs: Number.POSITIVE_INFINITY }
 
 /** Stands in for the `JobRun` in the worker's thread. */
@@ -26,23 +28,27 @@ class RemoteRun implements RunLink {
   readonly attempt: number
   readonly saved: Uint8Array | undefined
   postponedMs: number | undefined
+  /** The save that waits for room in the worker's mailbox. */
+  deferred: Promise<void> | undefined
   readonly #call: number
   readonly #inbox: ActorRef<WorkerInbox>
-  readonly #flush: () => void
+  readonly #outbox: LaneTransport
+  #state: Uint8Array | undefined
+  #sent: Promise<void> = Promise.resolve()
   #controller: AbortController | undefined
   #progress: Uint8Array | undefined
   #progressTimer: Timer | undefined
   /** When the values of `progress` so far would have been sent, one in each interval. */
   #progressMs = 0
 
-  constructor([call, id, tenant, attempt, saved]: JobStart, inbox: ActorRef<WorkerInbox>, flush: () => void) {
+  constructor([call, id, tenant, attempt, saved]: JobStart, inbox: ActorRef<WorkerInbox>, outbox: LaneTransport) {
     this.id = id
     this.tenant = tenant ?? undefined
     this.attempt = attempt
     this.saved = saved ?? undefined
     this.#call = call
     this.#inbox = inbox
-    this.#flush = flush
+    this.#outbox = outbox
   }
 
   get signal(): AbortSignal {
@@ -66,20 +72,49 @@ class RemoteRun implements RunLink {
     this.#progressTimer = undefined
     this.#progressMs = Math.max(this.#progressMs, performance.now()) + PROGRESS_MS
     outsideTrace(() => this.#inbox.tell.progress(this.#call, this.#progress!))
-    this.#flush()
+    // The handler may compute for long before the turn ends.
+    this.#outbox.endTurn()
   }
 
   postpone(ms: number): void {
     this.postponedMs = ms
   }
 
-  async save(state: Uint8Array): Promise<void> {
-    const asked = outsideTrace(() => this.#inbox.ask.with(FOREVER).save(this.#call, state))
-    this.#flush()
-    const refusal = await asked
-    if (refusal == null) return
-    if (refusal.isAborted) this.abort(refusal.error)
-    throw refusal.error
+  /** A handler that never yields gets no answers, so its saves are sent without waiting, for as long as they fit. Then only the last is. */
+  save(state: Uint8Array): Promise<void> {
+    this.#state = state
+    if (this.#outbox.bytesWaiting(this.#inbox.address) < WAITING_BYTES_MAX) return this.#sendSave()
+    this.deferred ??= this.#sent.then(() => {
+      this.deferred = undefined
+      return this.#sendSave()
+    })
+    return this.deferred
+  }
+
+  #sendSave(): Promise<void> {
+    const asked = outsideTrace(() => this.#inbox.ask.with(FOREVER).save(this.#call, this.#state!))
+    this.#outbox.endTurn()
+    this.#sent = asked.then((refusal) => {
+      if (refusal?.isAborted) this.abort(refusal.error)
+      if (refusal != null) throw refusal.error
+    })
+    return this.#sent
+  }
+}
+
+/** Anything but an error crosses like an error's fields. */
+function sendableOf(thrown: unknown): unknown {
+  try {
+    if (thrown == null || ['string', 'number', 'boolean'].includes(typeof thrown)) return thrown
+    if (typeof thrown !== 'object' || isError(thrown)) return toError(thrown)
+    const { name, message } = thrown as Error
+    return {
+      ...(typeof name === 'string' && { name }),
+      ...(typeof message === 'string' && { message }),
+      ...fieldsOf(thrown as Error),
+    }
+  } catch {
+    return toError(thrown)
   }
 }
 
@@ -87,10 +122,9 @@ class RemoteRun implements RunLink {
 export default defineActor<JobRunner, RunnerArgs>(
   (context) => {
     const { topic, inbox } = context.args
-    const { services, outbox } = IncarnationContext.partsOf(context).kernel
+    const { services } = IncarnationContext.partsOf(context).kernel
+    const outbox = services.outbox as LaneTransport
     const codec = codecOf(topic)
-    // A handler may compute for long before the turn ends.
-    const flush = (): void => (outbox as LaneTransport).endTurn()
     let handle: WorkHandler<unknown, unknown>
     let current: RemoteRun | undefined
     return {
@@ -104,19 +138,22 @@ export default defineActor<JobRunner, RunnerArgs>(
       },
       async run(...start): Promise<Answer> {
         const [, , , , , input, trace] = start
-        const run = new RemoteRun(start, inbox, flush)
+        const run = new RemoteRun(start, inbox, outbox)
         current = run
         // This shows the worker that the job has begun.
-        flush()
+        outbox.endTurn()
         const call = (): unknown => handle(decodeValue(codec, input), contextOf(run, context.walrus))
-        let result: unknown
+        let answer: Answer
         try {
-          result = await inNoContext(() => (trace === null ? call() : inContext(traceContextOf(trace), call)))
+          const result = await inNoContext(() => (trace === null ? call() : inContext(traceContextOf(trace), call)))
+          answer = run.postponedMs ?? encodeResult(codec, result)
         } catch (error) {
           // `throw postpone(ms)` throws undefined.
-          if (error !== undefined || run.postponedMs === undefined) return [toError(error)]
+          answer = (error === undefined ? run.postponedMs : undefined) ?? [sendableOf(error)]
         }
-        return run.postponedMs ?? encodeResult(codec, result)
+        // The worker takes no save after the answer.
+        if (run.deferred !== undefined) await run.deferred.catch(() => {})
+        return answer
       },
       abort: (reason) => current?.abort(reason),
     }

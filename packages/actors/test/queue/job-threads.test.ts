@@ -23,6 +23,8 @@ const SLOW = { tags: 'deep' }
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
+const block = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
 async function open() {
   const [walrus, directory] = [await openInlineLog(undefined, { actors: { polling: false } }), temporaryDirectory()]
   const queue = await walrus.queue('jobs')
@@ -88,6 +90,35 @@ test('a flood of progress is thinned out, and its last value arrives', async () 
   const id = await add('much progress', { value: 100_000 })
   await until(async () => (await queue.get(id))?.progress === 100_000)
   expect((await walrus.inspect()).threads[0].handled).toBeLessThan(5000)
+})
+
+test('a value that is thrown reaches retryMs, even if it is no error', async () => {
+  const { work, add, ended } = await open()
+  const thrown: unknown[] = []
+  const values = [{ code: 'QUOTA', message: 'too many', status: 429 }, 'text']
+  work({ retryMs: (_attempt, error) => void thrown.push(error) })
+  for (const value of values) await ended(await add('throw a value', { value }))
+  expect(thrown).toEqual(values)
+})
+
+test("of more saves than the worker's mailbox holds, the last is stored", async () => {
+  const { work, add, ended, lines, begun, go } = await open()
+  work()
+  const id = await add('many saves', { value: 100 })
+  await begun(id)
+  go()
+  while (lines(id).at(-1) !== 'saved') block(1)
+  expect(await ended(id)).toMatchObject({ error: 'Error: failed', saved: [100, expect.any(String)] })
+})
+
+test("a block of the worker's thread does not count towards timeoutMs", SLOW, async () => {
+  const { work, add, ended, begun, go } = await open()
+  work({ timeoutMs: 3000 })
+  const id = await add('save after go')
+  await begun(id)
+  go()
+  block(3100)
+  expect(await ended(id)).toMatchObject({ result: 'fine', attempts: 1 })
 })
 
 describe('an endless loop', () => {
@@ -227,8 +258,8 @@ test('a deploy hands a job over at its next save, and repeats no row', async () 
 test('options that do not fit the handler are refused', async () => {
   const { queue, work } = await open()
   await expectRefusal(() => queue.work('./handler.js' as never), 'INVALID_ARGUMENT', { field: 'handle' })
-  await expectRefusal(() => work({ parallel: 201 }), 'INVALID_ARGUMENT', { field: 'parallel' })
-  await expectRefusal(() => Object.assign(work(), { parallel: 201 }), 'INVALID_ARGUMENT', { field: 'parallel' })
+  await expectRefusal(() => work({ parallel: 101 }), 'INVALID_ARGUMENT', { field: 'parallel' })
+  await expectRefusal(() => Object.assign(work(), { parallel: 101 }), 'INVALID_ARGUMENT', { field: 'parallel' })
   await expectRefusal(() => queue.work(() => {}, { resourceLimits: {} }), 'INVALID_ARGUMENT', {
     field: 'resourceLimits',
   })

@@ -5,7 +5,7 @@ import { type WorkContext, withTestKit } from '#actors/index.js'
 import type { Grant } from '#actors/log/common/queue.js'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { SaveStory } from './save-story.js'
-import { EAGER, MIB, Script } from './script.js'
+import { EAGER, jobsOf, MIB, Script } from './script.js'
 import { textOf } from './service-world.js'
 
 const HOUR_MS = 3_600_000
@@ -62,6 +62,17 @@ describe('the service', () => {
       saved: Uint8Array.from(Buffer.from('state')),
     })
     expect(textOf((await world.take())[0][5])).toBe('state')
+  })
+
+  test('takes no save on a full disk while cleaning is behind, and goes on once that has caught up', async () => {
+    const [world, grant] = await started()
+    world.add(...jobsOf(100).map((job) => ({ ...job, input: '.'.repeat(10_000) })))
+    await world.litter(MIB, 100_000)
+    world.delayMs = (call) => (call === 'append' ? 100 : 1)
+    world.roomBytes = MIB
+    await expect(save(world, grant, 1, 'state')).rejects.toMatchObject({ code: 'DISK_FULL' })
+    await world.clock.pass(60_000)
+    expect([await save(world, grant, 1, 'state'), world.roomBytes, world.failures]).toEqual([true, MIB, []])
   })
 
   test.for([

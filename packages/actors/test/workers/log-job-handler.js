@@ -49,6 +49,22 @@ export default async function handle({ kind, directory, value }, context) {
     hopeless() {
       throw new NonRetryableError('no such address')
     },
+    'throw a value'() {
+      throw value
+    },
+    'many saves'() {
+      note(id)
+      spin(() => has('go'))
+      for (let step = 1; step <= value; step++) void save([step, '.'.repeat(16_000)])
+      note(id, 'saved')
+      throw new Error('failed')
+    },
+    async 'save after go'() {
+      note(id)
+      spin(() => has('go'))
+      await save(1)
+      return 'fine'
+    },
     unfit: () => 1n,
     exit: () => process.exit(3),
     uncaught() {

@@ -352,6 +352,8 @@ export interface AttendRequest extends ScheduleTarget {
   client: number
   wordAt: number
   timeoutMs?: number | undefined
+  /** Whether its jobs have threads of their own, so that they cause no block. */
+  hasThreads?: boolean | undefined
   host: string
   pid: number
 }

@@ -135,7 +135,8 @@ export class WorkerRelay {
       .map(({ request }) => request)
       .filter(
         (other) =>
-          other.client === client && (culprit ? other.wordAt === culprit.wordAt : words.callsOf(other.wordAt) > 0),
+          other.client === client &&
+          (culprit ? other.wordAt === culprit.wordAt : !other.hasThreads && words.callsOf(other.wordAt) > 0),
       )
     const isOverdue = ({ timeoutMs }: AttendRequest): boolean =>
       timeoutMs !== undefined && blockedMs >= timeoutMs + LONG_BLOCK_MS
@@ -145,8 +146,8 @@ export class WorkerRelay {
     if (isLost) words.releaseTurn(client)
     const what =
       culprit && causes[0] ? `a job of queue ${causes[0].topic}` : `jobs, also of queue ${attended.request.topic}`
-    this.#maybeWarn(client, pulse, what)
-    if (culprit === undefined) return { sequence, isOver, culprit: 'unknown' }
+    if (causes.length > 0 || !attended.request.hasThreads) this.#maybeWarn(client, pulse, what)
+    if (culprit === undefined) return { sequence, isOver, culprit: attended.request.hasThreads ? null : 'unknown' }
     return { sequence, isOver, culprit: culprit.wordAt === wordAt ? culprit.job : null }
   }
 

@@ -61,8 +61,9 @@ function save(run: RunLink, state: unknown): Promise<void> {
 
 function packWithin(bytesMax: number, value: unknown, name: string): Uint8Array {
   const bytes = pack(value, name)
-  if (bytes.length > bytesMax) throw invalidOption(name, `a value of at most ${bytesMax} bytes in msgpack`, value)
-  return new Uint8Array(bytes)
+  if (bytes.length <= bytesMax) return new Uint8Array(bytes)
+  const message = `${name} must be a value of at most ${bytesMax} bytes in msgpack; got ${bytes.length} bytes, so keep the data elsewhere`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: name })
 }
 
 const asBuffer = (bytes: Uint8Array): Buffer =>

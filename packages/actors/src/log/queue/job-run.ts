@@ -170,7 +170,7 @@ export class JobRun implements Watched, RunLink {
       // Each call has a context of its own, so that `enterWith` reaches no other job.
       const called = inNoContext(() => this.#inTrace(() => handle(input, contextOf(this, walrus))))
       watch.look()
-      result = await (timeoutMs === undefined ? called : Promise.race([called, this.#limit(timeoutMs)]))
+      result = await (timeoutMs === undefined ? called : Promise.race([called, this.#timedOut(timeoutMs)]))
     } catch (error) {
       // `throw postpone(ms)` throws undefined.
       if (error !== undefined || this.#postponedMs === undefined) failure = { error }
@@ -193,7 +193,7 @@ export class JobRun implements Watched, RunLink {
     )
   }
 
-  /** Blocks of the worker's thread are never this job's, so it is not watched. The pulse still lets the relay report them. */
+  /** Blocks of the worker's thread are never this job's. The pulse still lets the relay report them. */
   async #callOnThread(threads: HandlerThreads, input: Uint8Array | null): Promise<void> {
     let result: Uint8Array | null | Error = null
     let failure: { error: unknown } | undefined
@@ -256,21 +256,38 @@ export class JobRun implements Watched, RunLink {
     return this.#saver?.last.catch(() => {})
   }
 
-  /** Rejects at the time limit, in which the blocks of other code do not count. */
-  #limit(timeoutMs: number): Promise<never> {
-    return new Promise((_, reject) => {
-      let [extensions, excusedMs] = [0, 0]
-      const wait = (nowMs: number): void => {
-        this.#timer = after(Math.max(Math.ceil(this.startedMs + timeoutMs + excusedMs - nowMs), 0), onDue)
-      }
-      const onDue = (): void => {
-        const nowMs = this.#host.watch.look()
-        if (this.excusedMs === excusedMs || extensions++ === EXTENSIONS_MAX) return this.timeOut(reject)
-        excusedMs = this.excusedMs
-        wait(nowMs)
-      }
-      wait(performance.now())
-    })
+  /** Calls `onOver` at the time limit, in which the blocks of other code do not count. */
+  #limit(timeoutMs: number, onOver: () => void): void {
+    let [extensions, excusedMs] = [0, 0]
+    const wait = (nowMs: number): void => {
+      this.#timer = after(Math.max(Math.ceil(this.startedMs + timeoutMs + excusedMs - nowMs), 0), onDue)
+    }
+    const onDue = (): void => {
+      const nowMs = this.#host.watch.look()
+      if (this.excusedMs === excusedMs || extensions++ === EXTENSIONS_MAX) return onOver()
+      excusedMs = this.excusedMs
+      wait(nowMs)
+    }
+    wait(performance.now())
+  }
+
+  #timedOut(timeoutMs: number): Promise<never> {
+    return new Promise((_, reject) => this.#limit(timeoutMs, () => this.timeOut(reject)))
+  }
+
+  /** Starts the time limit of a call on a thread. Its saves and its answer wait while this thread is blocked, so that does not count either. */
+  limitThread(timeoutMs: number, onOver: () => void): Timer {
+    const { watch } = this.#host
+    this.startedMs = watch.look()
+    this.excusedMs = 0
+    watch.elsewhere.add(this)
+    this.#limit(timeoutMs, onOver)
+    return {
+      cancel: () => {
+        watch.elsewhere.delete(this)
+        this.#timer?.cancel()
+      },
+    }
   }
 
   #failForBlock(): Promise<void> | void {

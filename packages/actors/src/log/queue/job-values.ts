@@ -17,6 +17,15 @@ function maybeDecode(codec: ValueCodec, bytes: Uint8Array | null): unknown {
   }
 }
 
+/** Like `maybeDecode`: any worker may have saved the state. */
+function maybeUnpack(bytes: Uint8Array): unknown {
+  try {
+    return unpack(bytes)
+  } catch {
+    return undefined
+  }
+}
+
 const TIME_NAMES = {
   delayed: 'dueAt',
   running: 'startedAt',
@@ -61,7 +70,7 @@ export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `
   if (state !== 'waiting') info[TIME_NAMES[state]] = timeMs
   if (sent.isCancelling) info.isCancelling = true
   if (progress !== null) info.progress = unpack(progress)
-  if (sent.saved !== undefined) info.saved = unpack(sent.saved)
+  if (sent.saved !== undefined) info.saved = maybeUnpack(sent.saved)
   if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
   else if (note !== null) info.result = maybeDecode(codec, note) as Out
   return info

@@ -122,7 +122,7 @@ export interface AddedJob {
 
 /** Options of `queue.work`. */
 export type WorkOptions<In = unknown, Out = unknown> = {
-  /** The maximum number of jobs that this worker runs at once, up to 10,000, or 200 on threads. Default: 1. */
+  /** The maximum number of jobs that this worker runs at once, up to 10,000, or 100 on threads. Default: 1. */
   parallel?: number | undefined
   /**
    * The delays between attempts in milliseconds, or a function of the attempt and its error that returns the next delay, or undefined to
@@ -274,8 +274,8 @@ export type ListJobsOptions = JobsOptions & {
 }
 
 const RETRIES_MAX = 100
-/** The actor system has 256 threads. */
-const THREADS_MAX = 200
+/** At most 128 threads can use a log. */
+const THREADS_MAX = 100
 
 const setting = (name: keyof QueueSettings) => z.optional(z.known<number>(...SETTING_RULES[name]))
 const name = () => z.optional(z.known<string>(isScheduleId, SCHEDULE_ID_EXPECTED))

@@ -208,7 +208,9 @@ export class QueueWorker {
   #drain(): void {
     if (this.#phase !== 'working') return
     this.#phase = 'draining'
-    if (performance.now() - this.#uncaughtMs < CRASH_CLOSE_MS) this.#crashedMs = this.#uncaughtMs
+    // A job on a thread cannot have caused an uncaught error here.
+    if (this.#threads === undefined && performance.now() - this.#uncaughtMs < CRASH_CLOSE_MS)
+      this.#crashedMs = this.#uncaughtMs
     this.#forgetHandler?.()
     this.#maybeEndDraining()
     if (this.#phase === 'draining') this.#wake()
@@ -253,9 +255,20 @@ export class QueueWorker {
     this.#host.watch.workers.add(watched)
     this.#turn.join(this.#contender)
     const [worker, { wordAt }, { timeoutMs }] = [this.#id, this.#host, this.#host.options]
+    const hasThreads = this.#threads !== undefined
     // This is answered early only if the log closes in another thread.
     client.control
-      .queue({ op: 'attend', topic, createdMs, worker, client: client.client, wordAt, timeoutMs, ...memberIdentity() })
+      .queue({
+        op: 'attend',
+        topic,
+        createdMs,
+        worker,
+        client: client.client,
+        wordAt,
+        timeoutMs,
+        hasThreads,
+        ...memberIdentity(),
+      })
       .then(
         () => this.#end(),
         (error) => this.#end(client.isShuttingDown ? undefined : error),

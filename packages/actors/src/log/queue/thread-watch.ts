@@ -38,6 +38,8 @@ const watches = new WeakMap<LogClient, ThreadWatch>()
 /** A call has surely caused a block before its first `await`, or if it is the only one. Knowing more would take a hook on every promise. */
 export class ThreadWatch {
   readonly workers = new Set<WatchedWorker>()
+  /** The calls that run in threads of their own. Every block excuses them. */
+  readonly elsewhere = new Set<Watched>()
   readonly #words: WorkerWords
   readonly #client: LogClient
   readonly #calls = new Set<Watched>()
@@ -94,7 +96,7 @@ export class ThreadWatch {
 
   readonly #tick = (): void => {
     this.#timer = undefined
-    if (this.#calls.size > 0 || [...this.workers].some((worker) => worker.hasJobs())) this.look()
+    if (this.#calls.size + this.elsewhere.size > 0 || [...this.workers].some((worker) => worker.hasJobs())) this.look()
     else if (!this.#client.isClosed) this.#words.endPulse(this.#client.client)
   }
 
@@ -115,7 +117,9 @@ export class ThreadWatch {
     const nowMs = performance.now()
     const gapMs = nowMs - this.#pulseMs
     this.#pulseMs = nowMs
-    if (gapMs <= BLOCK_MS || !this.#canBlock || this.#calls.size === 0) return 0
+    if (gapMs <= BLOCK_MS || !this.#canBlock) return 0
+    for (const call of this.elsewhere) call.excusedMs += gapMs
+    if (this.#calls.size === 0) return 0
     for (const call of this.#calls) {
       if (call === this.#culprit) call.blockedMs = Math.max(call.blockedMs, gapMs)
       else call.excusedMs += gapMs

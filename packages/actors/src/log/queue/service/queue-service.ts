@@ -319,6 +319,8 @@ export class QueueService {
   /** Whether a full disk has room for what the request would store. */
   #fits(request: QueueOperation): boolean {
     const { room } = this.#store
+    // Like starts, saves would use up the reserve before cleaning has reached their garbage.
+    if (request.op === 'save' && this.#store.cleaner.isBehind) return false
     if (request.op === 'retryAll') return !room.isExhausted && room.spend(request.limit * RETRY_BYTES)
     if (request.op !== 'report' && request.op !== 'save' && !isQueueChange(request)) return true
     return !room.isExhausted && room.spend(this.#noteBytesOf(request))
@@ -329,6 +331,7 @@ export class QueueService {
     const { table } = this.#store.state
     if (request.op === 'save') return request.saved.length + SAVE_BYTES
     if (request.op === 'retry') return savedBytesOf(table, request.job)
+    if (request.op === 'retryAll') return table.saving.size > 0 ? ANSWER_BYTES : 0
     if (request.op !== 'report') return 0
     let bytes = 0
     for (const { 0: job, 4: note } of request.outcomes)
