@@ -13,6 +13,7 @@ import { eventLoop } from './event-loop.js'
 import { firstJobs } from './first-jobs.js'
 import { heap } from './heap.js'
 import { disk727, os100, os727 } from './ingest.js'
+import { jobThreads } from './job-threads.js'
 import { jobs } from './jobs.js'
 import { kafka } from './kafka.js'
 import { latency } from './latency.js'
@@ -73,6 +74,7 @@ export const CASES: readonly Case[] = [
   queueBacklog,
   queueFailures,
   firstJobs,
+  jobThreads,
   slowSyncs,
   warmThreads,
   cluster,

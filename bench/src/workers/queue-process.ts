@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ENGINES, type EngineName } from '../queues/engines.js'
+import { watchStalls } from './stalls.js'
 import { answerSteps } from './steps.js'
 
 const TEXT = 'x'.repeat(160)
@@ -15,23 +16,6 @@ const handledIds: number[] = []
 let serial = 0
 let stopWatching: () => number
 queue.work(({ id }) => void handledIds.push(id))
-
-/** Returns a function that stops, and returns the longest delay of a timer. `monitorEventLoopDelay` would miss a stall at either end. */
-function watchStalls(): () => number {
-  let longestMs = 0
-  let lastMs = performance.now()
-  const tick = (): void => {
-    const nowMs = performance.now()
-    longestMs = Math.max(longestMs, nowMs - lastMs - TICK_MS)
-    lastMs = nowMs
-  }
-  const timer = setInterval(tick, TICK_MS)
-  return () => {
-    clearInterval(timer)
-    tick()
-    return longestMs
-  }
-}
 
 function addOne(): Promise<unknown> {
   const id = serial++ * Number(processes) + Number(index)
@@ -53,7 +37,7 @@ function costSoFar(): Cost {
 const steps = {
   /** Begins a run. Each caller awaits one job after the other. Returns how many they have added. */
   async add(callers: number, ms: number) {
-    stopWatching = watchStalls()
+    stopWatching = watchStalls(TICK_MS)
     const endMs = performance.now() + ms
     const first = serial
     const call = async (): Promise<void> => {
