@@ -4,6 +4,8 @@ import { foundIn } from './world-rule.mjs'
 
 const inSeeds = foundIn('@actors/queue/service-simulation', 'queue service, ').bind(undefined, 'keeps its invariants')
 const inScript = foundIn('@actors/queue/service', 'queue service, ')
+const inSaves = foundIn('@actors/queue/saves', 'queue service, ')
+const SAVED = 'log/queue/service/saved-states'
 const inSharedLog = foundIn('shared/simulation/stories', 'queue service, ').bind(undefined, 'jobs return at once')
 
 const [CLEANER, READY, READER, REPLAY, SERVICE, STATE, STORE, WORKERS] = [
@@ -107,5 +109,26 @@ export const QUEUE_SERVICE_RULES = [
     WORKERS,
     'if («port.isGone(worker.id, worker.process)»)',
     'true',
+  ]),
+  inSaves('saved states are fenced', 'a save needs the lease', [SAVED, '«lease[2] !== sequence»', 'false']),
+  inSaves('ignores a late repeat', 'a late save restores no older state', [
+    SAVED,
+    'if («number <= (lease[7] ?? 0)»)',
+    'false',
+  ]),
+  inSaves('saved states are fenced', 'a failure keeps the saved state', [
+    STATE,
+    'if («this.table.saving.has(number)»)',
+    'false',
+  ]),
+  inSaves('saved states are fenced', 'a checkpoint lists the jobs with saved states', [
+    'log/queue/service/job-table',
+    'for (const job of «saving»)',
+    '[]',
+  ]),
+  inSaves('while cleaning is behind', 'saves wait for cleaning on a full disk', [
+    SERVICE,
+    "'save' && «this.#store.cleaner.isBehind»",
+    'false',
   ]),
 ]

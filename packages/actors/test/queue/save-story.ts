@@ -141,7 +141,7 @@ export class SaveStory {
       if (worker?.isOver) return never
       if (request.op === 'save' && random() < 0.05) {
         this.#count('repeated save')
-        clock.after(500 * random(), () => this.#deliver(request).catch(() => {}))
+        clock.after(500 * random(), () => this.#deliver(request as QueueOperation).catch(() => {}))
       }
       try {
         const answer = await this.#deliver(request as QueueOperation)

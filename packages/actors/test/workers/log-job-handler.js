@@ -9,9 +9,15 @@ import { NonRetryableError } from '#actors/index.js'
 const never = () => sleep(1e9)
 let hasLeftTimer = false
 
+/**
+ * @param {{ kind: string, directory: string, value: any }} input
+ * @param {import('#actors/index.js').WorkContext<any>} context
+ */
 export default async function handle({ kind, directory, value }, context) {
   const { id, signal, progress, postpone, saved, save, walrus } = context
+  /** @param {string} name */
   const has = (name) => fs.existsSync(path.join(directory, name))
+  /** @param {string} name @param {unknown} line */
   const note = (name, line = '') => fs.appendFileSync(path.join(directory, name), `${line}\n`)
   function spin(isOver = () => false) {
     while (!isOver()) {
@@ -19,10 +25,12 @@ export default async function handle({ kind, directory, value }, context) {
       for (const endMs = Date.now() + 5; Date.now() < endMs; );
     }
   }
+  /** @param {() => void} action */
   const leave = (action) => {
     hasLeftTimer = true
     setInterval(() => has('go') && action(), 5)
   }
+  /** @type {Record<string, () => unknown>} */
   const KINDS = {
     thread: () => threadId,
     heap: () => resourceLimits.maxOldGenerationSizeMb,
