@@ -27,7 +27,7 @@ const short = Array.from({ length: 2 * availableParallelism() }, () => ({ input:
 await Promise.all((await chains.addAll(short)).map(({ id }) => chains.result(id)))
 console.log(`${short.length} short jobs are done`)
 
-await chains.add({ length: BLOCKS, prefix: '00' }, { id: 'long' })
+await chains.add({ length: BLOCKS, prefix: '000' }, { id: 'long' })
 await untilJobHas('long', 'saved')
 const stopNew = startWorker()
 await stopOld()

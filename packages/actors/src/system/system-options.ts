@@ -1,6 +1,6 @@
+import { type HeapLimits, heapLimits } from '../runtime/heap-limits.js'
 import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX } from '../runtime/memory/layout.js'
 import * as z from '../runtime/schema.js'
-import { type HeapLimits, heapLimits } from '../runtime/threads/heap-limits.js'
 import type { OnActorSystemEvent } from './events.js'
 import { ARENA_BYTES_DEFAULT } from './transport/actor-memory.js'
 import { THREADS_MAX } from './transport/layout.js'

@@ -91,6 +91,9 @@ export type Notice = [job: number, finishedMs: number]
 /** A job's result in the topic's codec, or its last error. Only a stored note has `saved`, and its error is then empty if it has none. */
 export type JobNote = Uint8Array | [error: string, stack: string | null, saved?: Uint8Array] | null
 
+/** Copies a note's bytes. A slice of `Buffer`'s pool would be cloned with the whole pool, which the service's cache would then keep. A `Buffer` is packed faster. */
+export const ownBytes = (bytes: Uint8Array): Buffer => Buffer.from(new Uint8Array(bytes).buffer)
+
 export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | null, value: Uint8Array | null]
 
 /**

@@ -1,7 +1,14 @@
 // What a handler gets and returns, in the worker's thread or in one of its own. Such a thread loads nothing else of the queue.
 
 import { invalidOption, Region, WalrusError } from '@walrus-log/core'
-import { DELAY_WORDS, isDelay, PROGRESS_BYTES_MAX, RESULT_BYTES_MAX, SAVED_BYTES_MAX } from '../common/queue.js'
+import {
+  DELAY_WORDS,
+  isDelay,
+  ownBytes,
+  PROGRESS_BYTES_MAX,
+  RESULT_BYTES_MAX,
+  SAVED_BYTES_MAX,
+} from '../common/queue.js'
 import type { ValueCodec } from '../values/codec.js'
 import { pack, unpack } from '../values/msgpack.js'
 import type { WorkContext } from './queue-options.js'
@@ -92,6 +99,3 @@ export function encodeResult(codec: ValueCodec, result: unknown): Uint8Array | n
   const message = `the job's result has ${bytes.length} bytes, and the limit is ${RESULT_BYTES_MAX}; store it elsewhere, and return where`
   return new WalrusError('RECORD_TOO_LARGE', message)
 }
-
-/** A slice of `Buffer`'s pool would be cloned with the whole pool, which the service's cache would then keep. A `Buffer` is packed faster. */
-export const ownBytes = (bytes: Uint8Array): Buffer => Buffer.from(new Uint8Array(bytes).buffer)

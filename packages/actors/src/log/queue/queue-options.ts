@@ -1,7 +1,7 @@
 import { type Codec, checkOptions, invalidOption, isUrlObject, TIMER_MS_MAX } from '@walrus-log/core'
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
+import { type HeapLimits, heapLimits } from '../../runtime/heap-limits.js'
 import * as z from '../../runtime/schema.js'
-import { type HeapLimits, heapLimits } from '../../runtime/threads/heap-limits.js'
 import { abortSignal, type CallOptions, type TopicOptions } from '../common/options.js'
 import {
   DELAY_WORDS,

@@ -1,4 +1,4 @@
-import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
+import type { HeapLimits } from '../../runtime/heap-limits.js'
 import type { ActorId, Address } from './address.js'
 import type { End } from './definition.js'
 import type { Envelope } from './envelope.js'

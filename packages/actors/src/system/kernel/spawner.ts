@@ -1,5 +1,5 @@
 import { internStrings, OpenRequests, shown, WalrusError } from '@walrus-log/core'
-import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
+import type { HeapLimits } from '../../runtime/heap-limits.js'
 import { type Address, addressKey } from './address.js'
 import { type AnyDefinition, Cell, PRE_RESTART, RemoteChild } from './cell.js'
 import { control, KILL_ACTOR, SPAWN, SPAWN_FAILED, SPAWN_FOR, SPAWNED, SPAWNED_FOR } from './control.js'

@@ -1,5 +1,5 @@
 import type { AnswerMessage, CallMessage } from '@walrus-log/core'
-import type { HeapLimits } from '../../runtime/threads/heap-limits.js'
+import type { HeapLimits } from '../../runtime/heap-limits.js'
 import type { End } from '../kernel/definition.js'
 import type { ActorEvent } from '../kernel/events.js'
 

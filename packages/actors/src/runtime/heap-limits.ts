@@ -1,4 +1,4 @@
-import * as z from '../schema.js'
+import * as z from './schema.js'
 
 export type HeapLimits = {
   /** Limit on the main heap, in MB. Default: Node's. */
