@@ -174,6 +174,36 @@ describe('pacing', () => {
   })
 })
 
+describe('an offered start', () => {
+  test('shares an entry with its outcome while a caller awaits each result', async () => {
+    const [world, jobs] = [new Busy(true, SYNC_MS), 100]
+    await world.run(1, jobs, async () => {
+      await world.addOne()
+      await world.send({ op: 'result', id: `job ${world.added - 1}`, caller: 1 })
+    })
+    expect(world.log.entries.length).toBeLessThan(jobs + 5)
+  })
+
+  test.for(['a crash', 'a check'])('that is held back is stored after %s', async (event) => {
+    const world = new Script()
+    world.beat()
+    world.add({ id: 'first' })
+    const grants = await world.take()
+    const result = world.send({ op: 'result', id: 'first', caller: 1 })
+    const next = world.poll({ ending: [0] })
+    await world.report(grants, 'done', null, 1)
+    await result
+    const entries = world.log.entries.length
+    const job = world.add({ id: 'second' })
+    expect(grantsOf(await world.clock.run(next)).map(([granted]) => granted)).toEqual([job])
+    await world.clock.pass(10)
+    expect(world.log.entries).toHaveLength(entries)
+    if (event === 'a crash') world.crash()
+    await world.clock.pass(1100)
+    expect(world.log.entries.at(-1)!.entry!.rows).toMatchObject([[job, 2, 0, 0, expect.any(Number), expect.any(Array)]])
+  })
+})
+
 describe('the early answer', () => {
   test.for([
     ['its id was free just before it', [['a', 5, 5]], true],

@@ -38,6 +38,8 @@ const EXPIRY_RECHECK_MS = 600_000
 const RETRY_BYTES = 32
 /** About what a save takes beside its state, with its entry and an earlier error. */
 const SAVE_BYTES = 1024
+/** A caller that adds a job so soon after a result is likely to await this one too. */
+const NEXT_JOB_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 
 type OpenCall = Call & { reject(error: unknown): void }
@@ -80,6 +82,10 @@ export class QueueService {
   /** Set while the workers' requests wait for the end of a pause. */
   #isPutOff = false
   #hasLeftCalls = false
+  /** Set while an offered start has no entry of its own yet. See `#mayHoldStart`. */
+  #isStartHeld = false
+  /** When a turn has last ended a wait for a result. */
+  #resultMs = 0
   #tickTimer: Timer | undefined
   #pollTimer: Timer | undefined
   #clearTicks = 0
@@ -171,7 +177,7 @@ export class QueueService {
         }
         for (let parts = 0; parts < EXTRA_PARTS_MAX && this.#store.isCheckpointBehind; parts++)
           await this.#commit([], undefined, false, clock.dateMs())
-        if (this.#isTurnDue || this.#store.hasWork || this.#store.room.isStale) continue
+        if (this.#isTurnDue || (this.#store.hasWork && !this.#isStartHeld) || this.#store.room.isStale) continue
         // A full index waits for room instead.
         const cancel = this.#store.isFull ? undefined : log.watch(this.#store.seen, this.#requestTurn)
         await this.#untilWoken()
@@ -202,7 +208,7 @@ export class QueueService {
     await store.catchUp(workers.size > 0)
     store.updateRoom()
     workers.dropEndedEarly()
-    if (!store.hasChanges && verdicts.length > 0) this.#answerEarly(verdicts, inbox)
+    if (verdicts.length > 0 && (!store.hasChanges || (this.#isStartHeld && store.hasOnlyOfferedJob))) this.#answerEarly(verdicts, inbox)
     const isPaced = this.#pacer.advance(store.arrived)
     this.#isPutOff = verdicts.length === 0 && this.#pacer.isPaused && this.#mayPutOff(inbox)
     if (this.#isPutOff) {
@@ -229,10 +235,14 @@ export class QueueService {
     const finished = this.#waits.takeFinished(state)
     const offered = takes.find(this.#isOffered)
     const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
+    if (finished.length > 0) this.#resultMs = nowMs
+    this.#isStartHeld =
+      verdicts.length + answers.length + finished.length === 0 && this.#mayHoldStart(inbox, takes, offered, nowMs)
+    if (this.#isStartHeld) await this.#fillReplies(takes, offered)
     // Without room, the only changes are duplicates and returned jobs, which a successor would find too.
-    if (!room.isExhausted && (store.hasChanges || store.isCommitDue || isOfferStale))
+    else if (!room.isExhausted && (store.hasChanges || store.isCommitDue || isOfferStale))
       await this.#commit(takes, offered, finished.length > 0, nowMs)
-    assert(!store.hasChanges || room.isExhausted, 'nothing is answered before it is durable')
+    assert(!store.hasChanges || room.isExhausted || this.#isStartHeld, 'nothing is answered before it is durable')
     const views = new QueueViews(state.table, store.lookup, (job) => workers.progressOf(job))
     for (const { call, reply, noticed } of takes) {
       if (noticed.length > 0) reply.notices = await this.#readNotices(views, noticed)
@@ -359,6 +369,16 @@ export class QueueService {
     return (
       offer[0] === request.worker && offer[2] === request.sequence && granted.length === 1 && granted[0] === offered.job
     )
+  }
+
+  /**
+   * An offered start is durable already, and its entry could make no offer before the worker's next take. So for callers that await one result after
+   * another, it waits for that take, and a quick job's outcome joins it.
+   */
+  #mayHoldStart(inbox: readonly Item[], takes: readonly Take[], offered: Take | undefined, nowMs: number): boolean {
+    if (takes.length > Number(offered !== undefined)) return false
+    const isWanted = offered === undefined ? this.#isStartHeld : Math.abs(nowMs - this.#resultMs) < NEXT_JOB_MS
+    return isWanted && inbox.every(isWait) && this.#store.hasOnlyOfferedJob && this.#workers.offer(nowMs) === null
   }
 
   /** Writes the turn's entry. Meanwhile it reads the granted jobs, and answers what does not depend on the entry. */
@@ -668,6 +688,8 @@ export class QueueService {
 
 const isRoutine = (item: Item): boolean =>
   typeof item !== 'function' && (item.request.op === 'take' || item.request.op === 'report')
+
+const isWait = (item: Item): boolean => typeof item !== 'function' && item.request.op === 'result'
 
 const isReport = ([{ request }]: [Call, Answering]): boolean => request.op === 'report'
 

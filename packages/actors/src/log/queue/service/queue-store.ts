@@ -240,8 +240,19 @@ export class QueueStore {
   /** Whether the store needs a `commit` for itself. */
   get isCommitDue(): boolean {
     if (this.room.isExhausted) return false
-    const isOfferUsed = this.offer !== null && this.offered !== undefined
-    return isOfferUsed || this.#uncoveredItems >= UNCOVERED_ITEMS || this.#isCheckpointDue || this.cleaner.isTrimDue
+    return (this.offer !== null && this.offered !== undefined) || this.#isUpkeepDue
+  }
+
+  get #isUpkeepDue(): boolean {
+    return this.#uncoveredItems >= UNCOVERED_ITEMS || this.#isCheckpointDue || this.cleaner.isTrimDue
+  }
+
+  /** Whether an entry would store nothing but the row of the job that the last offer was for. */
+  get hasOnlyOfferedJob(): boolean {
+    const { jobs, removed, duplicates, hasSettings } = this.state.changes
+    if (jobs.size !== 1 || this.offered === undefined || !jobs.has(this.offered.job)) return false
+    if (removed.length + duplicates.length + this.cleaner.copies.size > 0 || hasSettings) return false
+    return !this.#isUpkeepDue && !this.cleaner.isDue && !this.room.isShort
   }
 
   get #isCheckpointDue(): boolean {
