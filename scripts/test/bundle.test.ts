@@ -63,6 +63,7 @@ export const text = '\u2019'\n`,
     "import { part as same } from '../part.js'\nimport { part } from '@walrus-log/actors'\nconsole.log(part === same)\n",
   )
   write('packages/actors/dist/entities/runner.actor.js', "export { part } from '../part.js'\n")
+  write('packages/actors/dist/walrus/job.actor.js', "export { part } from '../part.js'\n")
   write('packages/actors/dist/log/read/scan-task.js', "export { part } from '../../part.js'\n")
   write('packages/actors/dist/log/host/services/queues.actor.js', "export { part } from '../../../part.js'\n")
   for (const entry of [

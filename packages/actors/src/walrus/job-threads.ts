@@ -1,5 +1,5 @@
 import { backoffMs, isError, systemErrorCode, type Timer, unlessAborted, WalrusError } from '@walrus-log/core'
-import { ownBytes } from '../log/common/queue.js'
+import { ownBytes } from '../log/common/job-bounds.js'
 import { abortedError, type HandlerThreads, type JobRun, type ThreadsSpec } from '../log/queue/job-run.js'
 import { withinDeadline } from '../runtime/deadline.js'
 import { spawnFailed } from '../runtime/threads/module-loader.js'

@@ -48,11 +48,6 @@ export const LONG_BLOCK_MS = 5000
 export const PRIORITY_MAX = 100
 export const RESULT_BYTES_MAX = 1024 * 1024
 export const PROGRESS_BYTES_MAX = 1024
-export const SAVED_BYTES_MAX = 16 * 1024
-/** A hundred years. */
-export const DELAY_MS_MAX = 100 * 365 * 86_400_000
-export const DELAY_WORDS = `a number of milliseconds from 0 to ${DELAY_MS_MAX}`
-export const isDelay = (ms: unknown): ms is number => typeof ms === 'number' && ms >= 0 && ms <= DELAY_MS_MAX
 /** The limit on a worker's `parallel`, and on the jobs that one request names, lists or clears. */
 export const REQUEST_JOBS_MAX = 10_000
 /** With so many jobs, finished ones included, `add` is refused. */
@@ -90,9 +85,6 @@ export type Notice = [job: number, finishedMs: number]
 
 /** A job's result in the topic's codec, or its last error. Only a stored note has `saved`, and its error is then empty if it has none. */
 export type JobNote = Uint8Array | [error: string, stack: string | null, saved?: Uint8Array] | null
-
-/** Copies a note's bytes. A slice of `Buffer`'s pool would be cloned with the whole pool, which the service's cache would then keep. A `Buffer` is packed faster. */
-export const ownBytes = (bytes: Uint8Array): Buffer => Buffer.from(new Uint8Array(bytes).buffer)
 
 export type JobRecord = [id: string, timestampMs: number, headers: Uint8Array | null, value: Uint8Array | null]
 

@@ -1,14 +1,8 @@
 // What a handler gets and returns, in the worker's thread or in one of its own. Such a thread loads nothing else of the queue.
 
 import { invalidOption, Region, WalrusError } from '@walrus-log/core'
-import {
-  DELAY_WORDS,
-  isDelay,
-  ownBytes,
-  PROGRESS_BYTES_MAX,
-  RESULT_BYTES_MAX,
-  SAVED_BYTES_MAX,
-} from '../common/queue.js'
+import { DELAY_WORDS, isDelay, ownBytes, SAVED_BYTES_MAX } from '../common/job-bounds.js'
+import { PROGRESS_BYTES_MAX, RESULT_BYTES_MAX } from '../common/queue.js'
 import type { ValueCodec } from '../values/codec.js'
 import { pack, unpack } from '../values/msgpack.js'
 import type { WorkContext } from './queue-options.js'

@@ -4,10 +4,10 @@ import { after, performance } from '../../runtime/timers.js'
 import { propagation } from '../../runtime/tracing/active-context.js'
 import { traceProcessing } from '../../runtime/tracing/records.js'
 import type { LogClient } from '../client/log-client.js'
+import { isDelay } from '../common/job-bounds.js'
 import {
   type Blame,
   type Grant,
-  isDelay,
   isSuspect,
   type JobHeader,
   type JobNote,

@@ -2,16 +2,9 @@ import { type Codec, checkOptions, invalidOption, isUrlObject, TIMER_MS_MAX } fr
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
 import { type HeapLimits, heapLimits } from '../../runtime/heap-limits.js'
 import * as z from '../../runtime/schema.js'
+import { DELAY_WORDS, isDelay } from '../common/job-bounds.js'
 import { abortSignal, type CallOptions, type TopicOptions } from '../common/options.js'
-import {
-  DELAY_WORDS,
-  isDelay,
-  JOB_STATES,
-  type JobState,
-  PRIORITY_MAX,
-  type QueueSettings,
-  REQUEST_JOBS_MAX,
-} from '../common/queue.js'
+import { JOB_STATES, type JobState, PRIORITY_MAX, type QueueSettings, REQUEST_JOBS_MAX } from '../common/queue.js'
 import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../common/schedule.js'
 import { checkEach, type RetryPause } from '../groups/each/each-options.js'
 import { ERROR_TEXT_MAX, SETTING_RULES } from './service/queue-requests.js'

@@ -2,9 +2,8 @@
 
 import { types } from 'node:util'
 import { MEMBER_NAME_MAX, shown, WalrusError } from '@walrus-log/core'
+import { DELAY_MS_MAX, isDelay, SAVED_BYTES_MAX } from '../../common/job-bounds.js'
 import {
-  DELAY_MS_MAX,
-  isDelay,
   JOB_STATES,
   KEPT_JOBS_MAX,
   ON_DONE,
@@ -16,7 +15,6 @@ import {
   type QueueSettings,
   REQUEST_JOBS_MAX,
   RESULT_BYTES_MAX,
-  SAVED_BYTES_MAX,
 } from '../../common/queue.js'
 
 type Check = (value: unknown) => boolean

@@ -208,7 +208,8 @@ export class QueueService {
     await store.catchUp(workers.size > 0)
     store.updateRoom()
     workers.dropEndedEarly()
-    if (verdicts.length > 0 && (!store.hasChanges || (this.#isStartHeld && store.hasOnlyOfferedJob))) this.#answerEarly(verdicts, inbox)
+    if (verdicts.length > 0 && (!store.hasChanges || (this.#isStartHeld && store.hasOnlyOfferedJob)))
+      this.#answerEarly(verdicts, inbox)
     const isPaced = this.#pacer.advance(store.arrived)
     this.#isPutOff = verdicts.length === 0 && this.#pacer.isPaused && this.#mayPutOff(inbox)
     if (this.#isPutOff) {
