@@ -11,10 +11,22 @@ export function internStrings<Value>(value: Value): Value {
   if (typeof value === 'string') return intern(value) as Value
   if (Array.isArray(value)) return value.map(internStrings) as Value
   if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, internStrings(member)])) as Value
+  const copy = { ...value } as Record<string, unknown>
+  for (const name of Object.keys(copy)) copy[name] = internStrings(copy[name])
+  return copy as Value
 }
 
-/** V8 always interns property names. */
+/** Interning takes about a microsecond, so recent words are remembered. Longer ones are mostly ids. */
+const recent = new Map<string, string>()
+const RECENT_MAX = 256
+const RECENT_LENGTH_MAX = 32
+
 function intern(word: string): string {
-  return Object.keys({ [word]: 0 })[0]
+  const known = word.length <= RECENT_LENGTH_MAX ? recent.get(word) : undefined
+  if (known !== undefined) return known
+  // V8 always interns property names. An object without a prototype is a dictionary, so it gets no hidden class for each word.
+  const [interned] = Object.keys({ __proto__: null, [word]: 0 })
+  if (recent.size === RECENT_MAX) recent.clear()
+  if (word.length <= RECENT_LENGTH_MAX) recent.set(interned, interned)
+  return interned
 }

@@ -292,7 +292,8 @@ class BinaryConnection implements CallSource {
       // No room is reserved for the batches of a `follow`, so they are omitted if the connection is at its limit.
       if (name === 'follow' && answer[0] === 'answer' && this.#pressingBytes >= this.#options.bytesMax)
         delete (answer[2] as FollowResult).batches
-      this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, isAppend, batches)
+      const mayWait = isAppend || name === 'queue'
+      this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, mayWait, batches)
       freeBytes(batches?.bytes)
     })
   }

@@ -207,7 +207,8 @@ export class Link {
         ? writeCompact(this.#socket, message)
         : writeMessage(this.#socket, message, undefined, true)
     this.sentBytes += bytes
-    if (message.to === 'copy' || message.to === 'route') this.#writes.gather()
+    const isQueueCall = message.to === 'answerer' && message.call[2] === 'queue'
+    if (message.to === 'copy' || message.to === 'route' || isQueueCall) this.#writes.gather()
     else this.#writes.flush()
     if (bytes >= TRACKED_BYTES_MIN && message.to === 'copy')
       this.#replicationEnds.set(message.partition, this.sentBytes)

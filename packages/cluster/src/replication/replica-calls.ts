@@ -40,9 +40,9 @@ export interface ReplicaProtocol extends ReplicaInlet {
   appendEntry(lease: number, batch: Uint8Array): Promise<number | undefined>
   /**
    * Undefined unless this node leads under that lease. With `beyond`, waits without a time limit for a record at that offset, or until `isFull`
-   * is wrong about the disks.
+   * is wrong about the disks. While they have room, the answer is only the offset, which saves each turn of a queue the copy of an object.
    */
-  leaseEnd(lease: number, beyond: number | null, isFull?: boolean): Promise<QueueEnd | undefined>
+  leaseEnd(lease: number, beyond: number | null, isFull?: boolean): Promise<QueueEnd | number | undefined>
   /** See `Replica`. */
   refillReserve(): void
   /** Opens a named producer, and fences its older epochs under this and all later leases. */

@@ -334,6 +334,7 @@ function runReplica(
     writtenPlace: () => log.openPlace(log.next),
     append: async (own) => !isPaused && (await calls.append(own)) === undefined,
     async appendEntry(lease, batch) {
+      storage.noteWrite()
       const outcome = isPaused ? undefined : await calls.submit({ batch, lease, isEntry: true })
       // The replica's own sync may have committed the entry, so run a turn to wake waiting readers.
       turnSoon()
@@ -342,7 +343,8 @@ function runReplica(
     async leaseEnd(lease, beyond, isFull) {
       const ends = await calls.ends(beyond, Number.POSITIVE_INFINITY, isFull)
       if (ends === undefined || isOver || partition.lease?.number !== lease) return undefined
-      return { next: ends.next, roomBytes: partition.roomBytes }
+      const { roomBytes } = partition
+      return roomBytes === undefined ? ends.next : { next: ends.next, roomBytes }
     },
     refillReserve: guard(() => {
       partition.refillReserve()

@@ -386,6 +386,8 @@ export interface QueueLog {
    * topic's durability. It must not succeed after another service has opened the log.
    */
   append(batch: Uint8Array, isSynced: boolean): Promise<number>
+  /** Call after `append`. Resolves once that has had its chance to reach the other replicas, which other work of this thread would delay. */
+  untilSent?(): Promise<void>
   trim(before: number): Promise<void>
   /** The space that the partition has set aside for entries. `watch` also wakes when the disk becomes full, or has room again. */
   readonly reserve?: {

@@ -32,6 +32,8 @@ const SIGNAL = {
 
 export function contextOf(run: RunLink, walrus: unknown): WorkContext {
   const { saved } = run
+  // V8 would leave its fast path to name a function that is written under a symbol.
+  const signalOf = (): AbortSignal => run.signal
   const context = {
     id: run.id,
     tenant: run.tenant,
@@ -44,7 +46,7 @@ export function contextOf(run: RunLink, walrus: unknown): WorkContext {
       run.postpone(ms)
     },
     save: (state: unknown): Promise<void> => save(run, state),
-    [SIGNAL_OF]: (): AbortSignal => run.signal,
+    [SIGNAL_OF]: signalOf,
   }
   return Object.defineProperty(context, 'signal', SIGNAL) as typeof context & WorkContext
 }
@@ -67,8 +69,13 @@ function packWithin(bytesMax: number, value: unknown, name: string): Uint8Array 
   throw new WalrusError('INVALID_ARGUMENT', message, { field: name })
 }
 
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+/** V8 keeps arrays up to this size on its heap. Asking for their `buffer` moves them, which is far slower than a copy. */
+const ON_HEAP_BYTES = 64
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  if (Buffer.isBuffer(bytes)) return bytes
+  return bytes.length <= ON_HEAP_BYTES ? Buffer.from(bytes) : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
 
 export function decodeValue(codec: ValueCodec, bytes: Uint8Array | null): unknown {
   if (bytes === null) return null

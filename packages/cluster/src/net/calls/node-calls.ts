@@ -597,6 +597,14 @@ function isAppendAll(args: unknown): boolean {
   return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')
 }
 
+/** The same for `queue`, which each job calls up to three times. The queue's service checks the other fields. */
+function isQueueCall(args: unknown): boolean {
+  if (!Array.isArray(args) || args.length !== 1 || Array.isArray(args[0])) return false
+  const { op, topic, createdMs } = Object(args[0]) as Record<string, unknown>
+  const isCount = Number.isSafeInteger(createdMs) && (createdMs as number) >= 0
+  return typeof op === 'string' && typeof topic === 'string' && isCount
+}
+
 /** Runs a call from another node. Throws if the method is unknown or the arguments are invalid. */
 export function runNodeCall(methods: Partial<NodeMethods>, name: string, args: readonly unknown[]): unknown {
   return methodOf(methods, name, args)(...args)
@@ -615,7 +623,8 @@ export function methodOf(
     )
   }
   const known = name as keyof NodeMethods
-  const error = known === 'appendAll' && isAppendAll(args) ? undefined : ARGUMENT_SCHEMAS[known].safeParse(args).error
+  const isValid = known === 'appendAll' ? isAppendAll(args) : known === 'queue' && isQueueCall(args)
+  const error = isValid ? undefined : ARGUMENT_SCHEMAS[known].safeParse(args).error
   if (error) {
     const [{ path, message }] = error.issues
     throw new WalrusError(

@@ -47,6 +47,8 @@ const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY }
 const FAILED: QueueEnd = { next: Number.POSITIVE_INFINITY, roomBytes: undefined }
 
 const ignore = (): void => {}
+const endOf = (end: QueueEnd | number): QueueEnd =>
+  typeof end === 'number' ? { next: end, roomBytes: undefined } : end
 
 export class ReplicatedQueueLog implements QueueLog {
   first = 0
@@ -104,7 +106,7 @@ export class ReplicatedQueueLog implements QueueLog {
 
   /** The lease may have ended unnoticed, so `QueueApi` confirms it before an answer leaves the node. */
   async end(): Promise<number> {
-    const { next, roomBytes } = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, null))
+    const { next, roomBytes } = endOf(await this.#ask((calls) => calls.leaseEnd(this.#lease.number, null)))
     this.reserve.roomBytes = roomBytes
     return next
   }
@@ -129,7 +131,7 @@ export class ReplicatedQueueLog implements QueueLog {
         wake()
       } else {
         // After a failure, the service's next turn fails too.
-        end = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, offset, isFull)).catch(() => FAILED)
+        end = await this.#ask((calls) => calls.leaseEnd(this.#lease.number, offset, isFull)).then(endOf, () => FAILED)
       }
     }
     this.#isFollowing = false
@@ -168,6 +170,12 @@ export class ReplicatedQueueLog implements QueueLog {
     const offset = await append()
     lease.committed = number
     return offset
+  }
+
+  /** The replica schedules its turn after this call, so it takes a second round of the event loop. */
+  untilSent(): Promise<void> {
+    const { machine } = this.#options
+    return new Promise((resolve) => machine.soon(() => machine.soon(resolve)))
   }
 
   async trim(before: number): Promise<void> {

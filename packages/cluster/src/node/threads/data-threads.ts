@@ -96,8 +96,16 @@ export class DataThreads implements Part {
     if (this.#count === 1 || this.#isMoving || this.#isStopping) return
     const threads = Array.from({ length: this.#count }, (_, thread) => this.#loadOf(thread))
     const nowMs = this.#options.machine.nowMs()
-    const moves = this.#placement.plan({ nowMs, threads, idleCores: this.#idleCores(threads), mayMove })
+    const isWorthMoving = (partition: string): boolean => mayMove(partition) && !this.#leadsQueue(partition)
+    const moves = this.#placement.plan({ nowMs, threads, idleCores: this.#idleCores(threads), mayMove: isWorthMoving })
     if (moves.length > 0) void this.#carryOut(moves)
+  }
+
+  /** A queue's service runs on thread 0. A move would restart it, and add thread switches to each of its turns. */
+  #leadsQueue(partition: string): boolean {
+    const { catalog, node } = this.#options
+    const isQueue = catalog.topics.get(partitionOf(partition).topic)?.settings?.owner === 'queue'
+    return isQueue && catalog.chains.get(partition)?.at(-1)?.holder === node
   }
 
   /** The measurements from the last heartbeat, by thread number. */

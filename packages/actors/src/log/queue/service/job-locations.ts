@@ -15,6 +15,7 @@ const FIELDS = 7
 /** Small, because a thousand queues may have one each. */
 const PAGE_SHIFT = 7
 const PAGE_MASK = (1 << PAGE_SHIFT) - 1
+const EMPTY_PAGE = new Int32Array(FIELDS << PAGE_SHIFT)
 const TWO_32 = 2 ** 32
 /** `Region.hash` needs more. */
 const SHORT_BYTES = 16
@@ -37,19 +38,23 @@ const checksumOf = (region: Region, from: number, to: number): number =>
  * A location is only a hint, and is not stored. Its checksum was computed from a verified batch, so bytes that match it need no other check.
  */
 export class JobLocations {
-  readonly #pages = new Map<number, Int32Array>()
+  readonly #pages = [EMPTY_PAGE]
 
+  /** The slot must have a location. */
   #get(slot: number, field: number): number {
-    return this.#pages.get(slot >>> PAGE_SHIFT)?.[(slot & PAGE_MASK) * FIELDS + field] ?? 0
+    return this.#pages[slot >>> PAGE_SHIFT][(slot & PAGE_MASK) * FIELDS + field]
+  }
+
+  #isSet(slot: number): boolean {
+    return slot >>> PAGE_SHIFT < this.#pages.length && this.lengthOf(slot) > 0
   }
 
   #pageOf(slot: number): Int32Array {
-    let page = this.#pages.get(slot >>> PAGE_SHIFT)
-    if (page === undefined) {
-      page = new Int32Array(FIELDS << PAGE_SHIFT)
-      this.#pages.set(slot >>> PAGE_SHIFT, page)
-    }
-    return page
+    const pages = this.#pages
+    const index = slot >>> PAGE_SHIFT
+    while (pages.length <= index) pages.push(EMPTY_PAGE)
+    if (pages[index] === EMPTY_PAGE) pages[index] = EMPTY_PAGE.slice()
+    return pages[index]
   }
 
   /** Notes bytes [from, to) of the region. */
@@ -67,14 +72,14 @@ export class JobLocations {
   }
 
   copy(slot: number, source: JobLocations, sourceSlot: number): void {
-    if (source.lengthOf(sourceSlot) === 0) return
+    if (!source.#isSet(sourceSlot)) return
     const page = this.#pageOf(slot)
     for (let field = 0; field < FIELDS; field++)
       page[(slot & PAGE_MASK) * FIELDS + field] = source.#get(sourceSlot, field)
   }
 
   has(slot: number, offset: number): boolean {
-    return this.lengthOf(slot) > 0 && this.#get(slot, OFFSET) === (offset | 0)
+    return this.#isSet(slot) && this.#get(slot, OFFSET) === (offset | 0)
   }
 
   segmentOf(slot: number, offset: number): number {

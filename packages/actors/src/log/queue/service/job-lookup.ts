@@ -1,4 +1,4 @@
-import { type Region, readRecord } from '@walrus-log/core'
+import { readRecord } from '@walrus-log/core'
 import type { JobNote, JobRecord } from '../../common/queue.js'
 import { unpack } from '../../values/msgpack.js'
 import { JobLocations } from './job-locations.js'
@@ -211,46 +211,18 @@ export class JobLookup {
   }
 
   /** Leaves out what has no location, is damaged, or is no longer in a local file. */
-  async #readLocated({ locations, inRow }: Parts, wanted: readonly Wanted[]): Promise<void> {
+  async #readLocated(parts: Parts, wanted: readonly Wanted[]): Promise<void> {
     if (this.#log.readRanges === undefined) return
-    const located = wanted.filter(({ slot, offset }) => locations.has(slot, offset))
-    located.sort(
-      (one, other) => one.offset - other.offset || locations.positionOf(one.slot) - locations.positionOf(other.slot),
-    )
-    const record = new Scanned()
-    const decode = (region: Region, at: number, { slot, job, offset }: Wanted): Part | undefined => {
-      if (!locations.matches(slot, region, at)) return undefined
-      if (offset !== job) {
-        const row = unpack(region.view(at, locations.lengthOf(slot))) as Row
-        return row[0] === job ? row[inRow] : undefined
-      }
-      record.region = region
-      record.offset = offset
-      record.timestampFirst = locations.timestampFirstOf(slot)
-      readRecord(region, at, region.byteLength, record.parts)
-      return record.job(true)[0]
-    }
-    for (let next = 0; next < located.length; ) {
-      const [first, ranges, starts] = [next, [] as number[], [] as number[]]
-      let bytes = 0
-      for (let end = 0; next < located.length && bytes < SCAN_BYTES / 2; next++) {
-        const { slot, offset } = located[next]
-        const [segment, position] = [locations.segmentOf(slot, offset), locations.positionOf(slot)]
-        // Records are aligned to 8 bytes, and must stay so.
-        if (segment !== ranges.at(-3) || position > end + GAP_BYTES) {
-          end = position - (position % 8)
-          ranges.push(segment, end, 0)
-        }
-        const added = Math.ceil((position + locations.lengthOf(slot) - end) / 8) * 8
-        starts.push(bytes + position - end)
-        ranges[ranges.length - 1] += added
-        bytes += added
-        end += added
-      }
+    const located = inLogOrder(parts.locations, wanted)
+    for (let first = 0; first < located.length; ) {
+      const { ranges, starts, bytes } = rangesOf(parts.locations, located, first)
       await this.#log.readRanges(ranges, bytes, (region) => {
+        const record = new Scanned()
+        record.region = region
         for (let index = 0; index < starts.length; index++)
-          located[first + index].found = decode(region, starts[index], located[first + index])
+          located[first + index].found = decodeLocated(parts, record, starts[index], located[first + index])
       })
+      first += starts.length
     }
   }
 
@@ -341,6 +313,58 @@ function aheadOf(table: JobTable, parts: Parts): Wanted[] {
     if (ahead.push(next) * CACHED_OVERHEAD_BYTES >= CACHE_BYTES / 4) break
   }
   return ahead
+}
+
+/** Those that have a location. */
+function inLogOrder(locations: JobLocations, wanted: readonly Wanted[]): Wanted[] {
+  return wanted
+    .filter(({ slot, offset }) => locations.has(slot, offset))
+    .sort(
+      (one, other) => one.offset - other.offset || locations.positionOf(one.slot) - locations.positionOf(other.slot),
+    )
+}
+
+/** One read of `QueueLog.readRanges` for the parts from `first` on, and where each of those that it covers starts in its result. */
+function rangesOf(
+  locations: JobLocations,
+  located: readonly Wanted[],
+  first: number,
+): { ranges: number[]; starts: number[]; bytes: number } {
+  const ranges: number[] = []
+  const starts: number[] = []
+  let bytes = 0
+  for (let next = first, end = 0, lastSegment = -1; next < located.length && bytes < SCAN_BYTES / 2; next++) {
+    const { slot, offset } = located[next]
+    const segment = locations.segmentOf(slot, offset)
+    const position = locations.positionOf(slot)
+    // Records are aligned to 8 bytes, and must stay so.
+    if (segment !== lastSegment || position > end + GAP_BYTES) {
+      end = position - (position % 8)
+      lastSegment = segment
+      ranges.push(segment, end, 0)
+    }
+    const added = Math.ceil((position + locations.lengthOf(slot) - end) / 8) * 8
+    starts.push(bytes + position - end)
+    ranges[ranges.length - 1] += added
+    bytes += added
+    end += added
+  }
+  return { ranges, starts, bytes }
+}
+
+/** Returns undefined unless the record's region has the wanted bytes at `at`. */
+function decodeLocated({ locations, inRow }: Parts, record: Scanned, at: number, wanted: Wanted): Part | undefined {
+  const { slot, job, offset } = wanted
+  const { region } = record
+  if (!locations.matches(slot, region, at)) return undefined
+  if (offset !== job) {
+    const row = unpack(region.view(at, locations.lengthOf(slot))) as Row
+    return row[0] === job ? row[inRow] : undefined
+  }
+  record.offset = offset
+  record.timestampFirst = locations.timestampFirstOf(slot)
+  readRecord(region, at, region.byteLength, record.parts)
+  return record.job(true)[0]
 }
 
 /** Copies the views in a row. */

@@ -20,6 +20,7 @@ import {
   TIME_MS,
   TRIES,
 } from './job-table.js'
+import { packRows } from './pack-rows.js'
 
 const VERSION = 1
 /** What a record takes beside its key, headers and value. */
@@ -127,7 +128,7 @@ export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
   const packed: PackedEntry = hidden?.length
     ? [VERSION, head, part, rows, removed.concat(hidden), duplicates, hidden.length]
     : [VERSION, head, part, rows, removed, duplicates]
-  const key = pack(packed, 'entry')
+  const key = packRows(packed)
   const origin = { producerId: QUEUE_PRODUCER_ID, producerEpoch: 0, sequenceFirst: 0, timestampMs }
   const { region, length } = encodeBatch([{ key, headers: CONTROL_HEADERS, value: null }], origin)
   stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })

@@ -21,6 +21,8 @@ import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-form
 
 export const SCAN_BYTES = 1024 * 1024
 export const LOOKUP_BYTES = 32 * 1024
+/** Up to this size, a loop copies faster than a native call. */
+const SHORT_BYTES = 64
 
 export type ReadableLog = Pick<QueueLog, 'first' | 'end' | 'read' | 'readRanges'>
 
@@ -58,9 +60,13 @@ export class Scanned {
 
   #part(at: number, length: number, isKept: boolean): Buffer | null {
     if (length < 0) return null
+    const { region } = this
+    if (!isKept) return region.bytes.subarray(at, at + length)
+    const copy = Buffer.allocUnsafe(length)
     // `fill` is a `memcpy`. Other copies from shared memory go byte by byte.
-    if (isKept && length > 0) return Buffer.allocUnsafe(length).fill(this.region.view(at, length))
-    return isKept ? Buffer.alloc(0) : this.region.bytes.subarray(at, at + length)
+    if (length > SHORT_BYTES) return copy.fill(region.view(at, length))
+    for (let index = 0; index < length; index++) copy[index] = region.u8[at + index]
+    return copy
   }
 
   newJob(): NewJob {

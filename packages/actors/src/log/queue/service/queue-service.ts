@@ -13,10 +13,10 @@ import {
   type SentStatus,
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
-import { pack } from '../../values/msgpack.js'
 import { EntryPacer } from './entry-pacer.js'
 import { groupFailures, retryablePage } from './failed-jobs.js'
 import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { packRows } from './pack-rows.js'
 import { QueueClearing } from './queue-clearing.js'
 import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
@@ -374,12 +374,14 @@ export class QueueService {
 
   /**
    * An offered start is durable already, and its entry could make no offer before the worker's next take. So for callers that await one result after
-   * another, it waits for that take, and a quick job's outcome joins it.
+   * another, it waits for that take, and a quick job's outcome joins it. If the take says that the job is ending, it also waits for the report.
    */
   #mayHoldStart(inbox: readonly Item[], takes: readonly Take[], offered: Take | undefined, nowMs: number): boolean {
     if (takes.length > Number(offered !== undefined)) return false
     const isWanted = offered === undefined ? this.#isStartHeld : Math.abs(nowMs - this.#resultMs) < NEXT_JOB_MS
-    return isWanted && inbox.every(isWait) && this.#store.hasOnlyOfferedJob && this.#workers.offer(nowMs) === null
+    if (!isWanted || !this.#store.hasOnlyOfferedJob) return false
+    if (this.#workers.isEnding(this.#store.offered!.job)) return inbox.every(isWaitOrTake)
+    return inbox.every(isWait) && this.#workers.offer(nowMs) === null
   }
 
   /** Writes the turn's entry. Meanwhile it reads the granted jobs, and answers what does not depend on the entry. */
@@ -395,6 +397,7 @@ export class QueueService {
     }
     written.then(onSettled, onSettled)
     try {
+      if (takes.length > 0 && offered === undefined && this.#log!.untilSent !== undefined) await this.#log!.untilSent()
       await this.#fillReplies(takes, offered)
       for (let asked = 0; !isWritten; ) {
         if (this.#verdicts.length > asked && !(takes.length > 0 && this.#workers.isBehind))
@@ -462,9 +465,7 @@ export class QueueService {
         return grant
       })
       if (grants.length > 0)
-        take.reply.grants = this.#port.isHere?.(take.call.request.worker)
-          ? grants
-          : new Uint8Array(pack(grants, 'jobs'))
+        take.reply.grants = this.#port.isHere?.(take.call.request.worker) ? grants : packRows(grants).slice()
       if (take === offered) take.call.resolve(take.reply)
     }
   }
@@ -691,6 +692,8 @@ const isRoutine = (item: Item): boolean =>
   typeof item !== 'function' && (item.request.op === 'take' || item.request.op === 'report')
 
 const isWait = (item: Item): boolean => typeof item !== 'function' && item.request.op === 'result'
+
+const isWaitOrTake = (item: Item): boolean => isWait(item) || (typeof item !== 'function' && item.request.op === 'take')
 
 const isReport = ([{ request }]: [Call, Answering]): boolean => request.op === 'report'
 

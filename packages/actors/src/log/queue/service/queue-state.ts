@@ -262,41 +262,55 @@ export class QueueState {
   #enter(slot: number, isFirst: boolean): void {
     const { table } = this
     const state = table.stateOf(slot)
-    if (table.noticeOf(slot) !== 0) this.notices[state].add(table.double(slot, NUMBER))
-    if (table.isHidden(slot)) {
+    if (state >= DONE) return this.#enterFinished(slot, state)
+    this.counts[state]++
+    if (table.schedules.size > 0) this.#countOccurrence(slot, 1)
+    if (state === RUNNING) return this.#ready.countRunning(slot, 1)
+    if (this.#isBehind(slot)) return
+    if (state === DELAYED) this.#delayed.set(table.double(slot, NUMBER), table.double(slot, TIME_MS))
+    else if (isSuspect(table.crashesOf(slot))) this.#suspects.append(table, slot)
+    else this.#ready.add(slot, isFirst)
+  }
+
+  #enterFinished(slot: number, state: number): void {
+    const { table } = this
+    const notice = table.noticeOf(slot)
+    if (notice !== 0) this.notices[state].add(table.double(slot, NUMBER))
+    if (notice & HIDDEN) {
       this.#hidden[state].count++
       return this.#hidden[state].jobs.append(table, slot)
     }
     this.counts[state]++
-    if (state < DONE) this.#countOccurrence(slot, 1)
-    if (state < RUNNING && this.#isBehind(slot)) return
-    if (state >= DONE) this.finishedBytes[state] += table.bytesOf(slot)
-    if (state === RUNNING) this.#ready.countRunning(slot, 1)
-    else if (state === DELAYED) this.#delayed.set(table.double(slot, NUMBER), table.double(slot, TIME_MS))
-    else if (state !== WAITING) this.#finished[state].append(table, slot)
-    else if (isSuspect(table.crashesOf(slot))) this.#suspects.append(table, slot)
-    else this.#ready.add(slot, isFirst)
+    this.finishedBytes[state] += table.bytesOf(slot)
+    this.#finished[state].append(table, slot)
   }
 
   #exit(slot: number, starts: boolean): void {
     const { table } = this
     const state = table.stateOf(slot)
-    if (table.noticeOf(slot) !== 0) this.notices[state].delete(table.double(slot, NUMBER))
-    if (table.isHidden(slot)) {
-      this.#hidden[state].count--
-      return this.#hidden[state].jobs.remove(table, slot)
-    }
+    if (state >= DONE) return this.#exitFinished(slot, state)
     this.counts[state]--
-    if (state < DONE) this.#countOccurrence(slot, -1)
+    if (table.schedules.size > 0) this.#countOccurrence(slot, -1)
     if (state < RUNNING && this.#isBehind(slot)) return
-    if (state >= DONE) this.finishedBytes[state] -= table.bytesOf(slot)
     if (state === RUNNING) {
       this.#ready.countRunning(slot, -1)
       table.leases.delete(table.double(slot, NUMBER))
     } else if (state === DELAYED) this.#delayed.delete(table.double(slot, NUMBER))
-    else if (state !== WAITING) this.#finished[state].remove(table, slot)
     else if (isSuspect(table.crashesOf(slot))) this.#suspects.remove(table, slot)
     else this.#ready.remove(slot, starts)
+  }
+
+  #exitFinished(slot: number, state: number): void {
+    const { table } = this
+    const notice = table.noticeOf(slot)
+    if (notice !== 0) this.notices[state].delete(table.double(slot, NUMBER))
+    if (notice & HIDDEN) {
+      this.#hidden[state].count--
+      return this.#hidden[state].jobs.remove(table, slot)
+    }
+    this.counts[state]--
+    this.finishedBytes[state] -= table.bytesOf(slot)
+    this.#finished[state].remove(table, slot)
   }
 
   /** A job that returns from its worker goes first. */
@@ -308,8 +322,7 @@ export class QueueState {
   }
 
   #countOccurrence(slot: number, change: 1 | -1): void {
-    const { schedules } = this.table
-    const schedule = schedules.size === 0 ? undefined : schedules.get(this.table.double(slot, NUMBER))
+    const schedule = this.table.schedules.get(this.table.double(slot, NUMBER))
     if (schedule === undefined) return
     const count = (this.#occurrences.get(schedule) ?? 0) + change
     if (count === 0) this.#occurrences.delete(schedule)

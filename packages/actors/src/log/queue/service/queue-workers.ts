@@ -355,6 +355,12 @@ export class QueueWorkers {
     if (take?.call.request.running.includes(job)) take.reply.cancelled.push(job)
   }
 
+  /** Whether the job runs, and its worker's waiting take announces its outcome. */
+  isEnding(job: number): boolean {
+    const lease = this.#store.state.table.leases.get(job)
+    return lease !== undefined && this.#workers.get(lease[0])?.take?.call.request.ending.includes(job) === true
+  }
+
   progressOf(job: number): Uint8Array | null {
     return this.#workers.get(this.#store.state.table.leases.get(job)![0])!.jobs.get(job) ?? null
   }
@@ -449,7 +455,8 @@ export class QueueWorkers {
         worker.granted = take.granted
         worker.ticksSinceGrant = 0
         const hasRoom: boolean = worker.jobs.size < worker.parallel && take.bytes < ANSWER_BYTES
-        last = isPaced && hasRoom && !isSuspect && take.granted.length < PACED_JOBS_IN_A_ROW ? worker : undefined
+        const isNext: boolean = this.#workers.size === 1 || (isPaced && take.granted.length < PACED_JOBS_IN_A_ROW)
+        last = isNext && hasRoom && !isSuspect ? worker : undefined
       }
     }
     this.#hasHeldJobs = state.counts[WAITING] > 0 && state.nextJob() < 0
