@@ -127,8 +127,8 @@ export const QUEUE_SERVICE_RULES = [
     '[]',
   ]),
   inSaves('while cleaning is behind', 'saves wait for cleaning on a full disk', [
-    SERVICE,
-    "'save' && «this.#store.cleaner.isBehind»",
+    'log/queue/service/request-bytes',
+    "'save' && «cleaner.isBehind»",
     'false',
   ]),
 ]

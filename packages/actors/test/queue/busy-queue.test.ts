@@ -1,7 +1,7 @@
 // What a queue does while jobs keep arriving: it paces its entries, answers `isNew` early, and keeps its workers supplied.
 
 import { describe, expect, test, vi } from 'vitest'
-import type { Outcome } from '#actors/log/common/queue.js'
+import type { Grant, Outcome } from '#actors/log/common/queue.js'
 import { JobRun, type RunHost } from '#actors/log/queue/job-run.js'
 import { LoneAdds } from '#actors/log/queue/lone-adds.js'
 import { PAUSE_MS } from '#actors/log/queue/service/entry-pacer.js'
@@ -184,7 +184,8 @@ describe('an offered start', () => {
     expect(world.log.entries.length).toBeLessThan(jobs + 5)
   })
 
-  test.for(['a crash', 'a check'])('that is held back is stored after %s', async (event) => {
+  /** The worker has been given the job of a caller that awaits each result. */
+  async function heldBack(): Promise<{ world: Script; grant: Grant; entries: number }> {
     const world = new Script()
     world.beat()
     world.add({ id: 'first' })
@@ -195,7 +196,23 @@ describe('an offered start', () => {
     await result
     const entries = world.log.entries.length
     const job = world.add({ id: 'second' })
-    expect(grantsOf(await world.clock.run(next)).map(([granted]) => granted)).toEqual([job])
+    const offered = grantsOf(await world.clock.run(next))
+    expect(offered.map(([granted]) => granted)).toEqual([job])
+    return { world, grant: offered[0], entries }
+  }
+
+  test('waits for an outcome that a take has announced, and the entry has the next offer', async () => {
+    const { world, grant, entries } = await heldBack()
+    void world.poll({ parallel: 2, ending: [grant[0]] })
+    await world.clock.pass(10)
+    await world.report([grant], 'done', null, 2)
+    expect(world.log.entries.slice(entries)).toMatchObject([{ entry: { rows: [{ 1: 3 }], offer: [1, 0, 3] } }])
+  })
+
+  test.for(['a crash', 'a check', 'a lost report'])('that is held back is stored after %s', async (event) => {
+    const { world, grant, entries } = await heldBack()
+    const [job] = grant
+    if (event === 'a lost report') void world.poll({ parallel: 2, ending: [job] })
     await world.clock.pass(10)
     expect(world.log.entries).toHaveLength(entries)
     if (event === 'a crash') world.crash()

@@ -78,9 +78,10 @@ describe('the service', () => {
   test.for([
     [2000, 10, EAGER, MIB / 16],
     [6000, 16_000, {}, 40 * MIB],
+    [1_000_000, 10, {}, 40 * MIB],
   ] as const)(
     'stays level in size while a job saves %d states of %d bytes',
-    { tags: 'deep' },
+    { tags: 'deep', timeout: 900_000 },
     async ([saves, bytes, options, bytesMax]) => {
       const [world, grant] = await started(new Script(options))
       world.delayMs = () => 0

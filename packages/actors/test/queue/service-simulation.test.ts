@@ -9,6 +9,7 @@ const EFFECTS = [
   '(copy)',
   '(trim)',
   '(offer)',
+  '(held start)',
   '(early answer)',
   '(suspect)',
   '(full index)',

@@ -17,6 +17,7 @@ import {
   TIMED_OUT,
 } from '#actors/log/common/queue.js'
 import { LoneAdds } from '#actors/log/queue/lone-adds.js'
+import { DONE } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
@@ -67,6 +68,7 @@ export class ServiceStory implements Stage {
   #losses = 0
   #opens = 0
   #isDamaged = false
+  #isFinishing = false
   #failure: unknown
 
   constructor(seed: number, mode: Mode, counts: TortureCounts, trace?: Trace) {
@@ -143,7 +145,9 @@ export class ServiceStory implements Stage {
     if (this.#isDamaged) return
     if (this.#opens !== this.world.opens) this.#model.forgetTurns()
     this.#opens = this.world.opens
+    const offered = this.#model.pending[0]?.number
     this.#model.follow(batch)
+    if (entry?.rows.some(([job, state]) => job === offered && state === DONE)) this.#count('(held start)')
     if (entry?.part) this.#count('(checkpoint)')
     if (entry?.rows.some((row) => row[7] !== undefined)) this.#count('(copy)')
   }
@@ -335,6 +339,17 @@ export class ServiceStory implements Stage {
     }
   }
 
+  /** One caller adds a job as soon as it has the last one's result. */
+  async #awaitEach(): Promise<void> {
+    const [{ world }, losses] = [this, this.#losses]
+    for (let left = below(this.#random, 12); left > 0 && losses === this.#losses && !this.#isFinishing; left--) {
+      const [input, id] = [`#${this.#inputs++}`, `id ${this.#inputs}`]
+      this.#ids.push(id)
+      world.add({ id, input })
+      await this.#ask({ op: 'result', id, caller: 1 })
+    }
+  }
+
   #unlessLost(action: () => unknown): () => void {
     const losses = this.#losses
     return () => void (losses === this.#losses && action())
@@ -486,6 +501,7 @@ export class ServiceStory implements Stage {
       this.#startWorkers(workers)
       if (random() < 0.7) this.#add()
       if (random() < 0.03) this.#addAlone().catch(this.#fail)
+      if (random() < 0.04) this.#awaitEach().catch(this.#fail)
       if (random() < 0.4) void this.#operate()
       if (random() < faults) this.#inflict()
       await this.#pass(pauseMs * random() ** 2)
@@ -508,6 +524,7 @@ export class ServiceStory implements Stage {
     const { world } = this
     const { clock, log } = world
     this.#say('the faults end')
+    this.#isFinishing = true
     this.#messageFaults = 0
     this.#logFaults = 0
     this.#startWorkers(2)

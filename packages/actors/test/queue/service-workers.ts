@@ -136,6 +136,8 @@ export class StoryWorker {
         () => this.#sleep(20),
       )) as TakeReply | null | undefined
       if (reply) await this.#receive(reply, sequence)
+      // A real worker's next take goes with the report of a quick job.
+      if (reply?.grants && this.id % 2 === 0) await this.#sleep(20 * this.#stage.world.random())
     }
   }
 

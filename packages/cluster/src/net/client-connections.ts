@@ -413,6 +413,7 @@ class BinaryConnection implements CallSource {
   end(): void {
     this.#isOver = true
     this.#timer.cancel()
+    this.#writes.flush()
     this.#socket.destroy()
     for (const action of this.onClosed) action()
   }

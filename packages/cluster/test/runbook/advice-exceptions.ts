@@ -38,8 +38,6 @@ export const UNTESTED = [
   'cluster/text/listener.ts: cluster status',
   // Reachable, but only if an object vanishes while the leader has dropped some of its records, and keeps the others.
   'cluster/node/tier/uploader.ts: trim',
-  // Reachable, but only with more than 2,000,000 jobs.
-  'command/records/export-jobs.ts: backup',
   // Reachable, but only by the rescue of a replica that has missed a trim of `__cursors`. `rescue.test.ts` runs the same reset.
   'command/cluster/cluster-rescue.ts: group reset',
 ]

@@ -3,6 +3,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { type Topic, Walrus } from '@walrus-log/actors'
+import { INDEXED_JOBS_MAX } from '@walrus-log/actors/internal/log/common/queue.js'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Output } from '../../../command/dist/output/output.js'
 import { listening, PartitionClient } from '../../../kafka/test/embedded/fixture.js'
@@ -119,6 +120,22 @@ test("a queue's export that has met damage is complete after the advised repair"
   expect(refusal).toContain('the export lacks 1 of the jobs')
   await shop.repair(advice('command/records/export-jobs.ts', 'verify', refusal))
   expect(await shop.run(exportJobs)).toContain('the parcel')
+})
+
+test('a queue that is too large for an export is kept by the advised backup', {
+  tags: 'deep',
+  timeout: 600_000,
+}, async () => {
+  const shop = createShop()
+  const log = await shop.open()
+  const producer = (await log.queue('mails')).topic.producer()
+  for (let job = 0; job <= INDEXED_JOBS_MAX; job++) while (!producer.send(job)) await producer.ready()
+  await producer.close()
+  await log.close()
+  const refusal = await shop.run(`walrus read mails --format csv ${PLACE}`, 1)
+  await shop.run(advice('command/records/export-jobs.ts', 'backup', refusal, { TARGET: 'copy' }))
+  await using copy = await Walrus.open(path.join(shop.cwd, 'copy'), { namespace: 'shop', writers: 'inline' })
+  expect((await copy.topic('mails')).offsets()[0].next).toBeGreaterThan(INDEXED_JOBS_MAX)
 })
 
 test("the check that Kafka's listener advises for a malformed batch leads to a trim", async () => {

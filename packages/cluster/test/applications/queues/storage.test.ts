@@ -1,6 +1,7 @@
 import { QUEUE_PRODUCER_ID, Region } from '@walrus-log/core'
 import { afterEach, expect, test, vi } from 'vitest'
 import { ReplicatedQueueLog } from '#cluster/node/api/queue-log.js'
+import { ThreadPlacement } from '#cluster/node/threads/placement.js'
 import { foreignTailWith } from '#cluster/replication/foreign-tail.js'
 import { batchOf } from '#cluster/replication/values.js'
 import { numbers } from '../../face/hosts.js'
@@ -25,6 +26,21 @@ test("a replica does not take a queue's entries for a foreign tail, which it wou
   }
   expect([tailOf(QUEUE_PRODUCER_ID), tailOf(1)]).toEqual([undefined, { offset: 5, epoch: 0 }])
 })
+
+test("a busy node keeps a queue's leader on the thread of its service, and moves other replicas", () =>
+  queueStory(
+    1,
+    async (scene) => {
+      const [node] = scene.world.nodes
+      const plan = vi.spyOn(ThreadPlacement.prototype, 'plan')
+      await scene.add('job')
+      node.program!.loads[0] = 0.9
+      await scene.world.pass(2000)
+      const [{ mayMove }] = plan.mock.lastCall!
+      expect([mayMove(`${QUEUE}/0`), mayMove('trips/0')]).toEqual([false, true])
+    },
+    { threads: 2 },
+  ))
 
 test('jobs with large results are copied forward in small entries', () =>
   queueStory(

@@ -1,30 +1,30 @@
 import { assert, isPromise, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
 import { DueAlarm, type DueClock } from '../../../runtime/due-alarm.js'
 import { closedError } from '../../common/errors.js'
-import {
-  type Grant,
-  isQueueChange,
-  type JobRecord,
-  type QueueLog,
-  type QueueOperation,
-  type QueuePort,
-  type SentCounts,
-  type SentJob,
-  type SentStatus,
+import type {
+  Grant,
+  JobRecord,
+  QueueLog,
+  QueueOperation,
+  QueuePort,
+  SentCounts,
+  SentJob,
+  SentStatus,
 } from '../../common/queue.js'
 import type { ScheduleTarget } from '../../common/schedule.js'
 import { EntryPacer } from './entry-pacer.js'
-import { groupFailures, retryablePage } from './failed-jobs.js'
-import { CANCELLED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, TRIES } from './job-table.js'
+import { groupFailures } from './failed-jobs.js'
+import { type Answering, JobCalls } from './job-calls.js'
+import { ID_HASH, TRIES } from './job-table.js'
 import { packRows } from './pack-rows.js'
 import { QueueClearing } from './queue-clearing.js'
-import { noteBytes } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
 import { noRoomError, QueueWarnings } from './queue-warnings.js'
 import { type Call, QueueWorkers, type Take } from './queue-workers.js'
+import { fits, storedBytesOf } from './request-bytes.js'
 import { ResultWaits, WAIT_TICKS } from './result-waits.js'
-import { mergeStates, savedBytesOf, saveState, statesOf } from './saved-states.js'
+import { mergeStates, saveState, statesOf } from './saved-states.js'
 
 /** The limit on the unanswered requests that are not a worker's. Waits for results have a lower one, so that they leave room for the others. */
 const CALLS_MAX = 110_000
@@ -34,18 +34,12 @@ const EXTRA_PARTS_MAX = 8
 /** How often the alarms look whether the clock has jumped. A thousand idle queues may have theirs set. */
 const DUE_RECHECK_MS = 10_000
 const EXPIRY_RECHECK_MS = 600_000
-/** About what the row of a retried job takes. */
-const RETRY_BYTES = 32
-/** About what a save takes beside its state, with its entry and an earlier error. */
-const SAVE_BYTES = 1024
 /** A caller that adds a job so soon after a result is likely to await this one too. */
 const NEXT_JOB_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 
 type OpenCall = Call & { reject(error: unknown): void }
 type Item = Call | ((nowMs: number) => void)
-/** Makes an answer once the turn's entry is durable. */
-type Answering = (views: QueueViews) => unknown
 
 /**
  * The only writer of a queue's entries. It works in turns: read the new jobs, apply the requests, hand out jobs, write one entry, answer. It reaches
@@ -69,13 +63,12 @@ export class QueueService {
   #inbox: Item[] = []
   #verdicts: Call<'areNew'>[] = []
   readonly #waits = new ResultWaits()
-  /** The retries that wait until `onFailed` has been called for this job. */
-  #retries: [job: number, call: Call<'retry'> | Call<'retryAll'>][] = []
   /** The last requests of clears. They wait a few checks for the space to be freed, because a command closes the log afterwards. */
   readonly #clears: (Call<'clear'> | Call<'clearCounted'>)[] = []
   #log: QueueLog | undefined
   #store!: QueueStore
   #workers!: QueueWorkers
+  #jobs!: JobCalls
   #clearing!: QueueClearing
   #wake: (() => void) | undefined
   #isTurnDue = true
@@ -166,6 +159,8 @@ export class QueueService {
       this.#log = log
       this.#store = await QueueStore.open(log, { clock, sooner, jobsMax, onFailed, onTrimmed: this.#requestTurn })
       this.#workers = new QueueWorkers(this.#store, this.#port, clock.dateMs())
+      const reject = (call: Call, error: unknown): undefined => this.#reject(call, error)
+      this.#jobs = new JobCalls(this.#target.topic, this.#store, this.#workers, this.#waits, reject)
       this.#clearing = new QueueClearing(this.#store)
       while (this.#refusal === undefined) {
         this.#isTurnDue = false
@@ -231,7 +226,7 @@ export class QueueService {
     if (this.#mayGrant) workers.grant(nowMs, isPaced)
     // A delivery takes room like a start, but frees a hidden job.
     workers.deliverNotices(this.#isGranting && (room.allowsStarts || (state.hasHidden && !room.isExhausted)), nowMs)
-    if (this.#retries.length > 0) this.#resumeRetries(nowMs)
+    if (this.#jobs.hasRetries) this.#resumeRetries(nowMs)
     const takes = workers.takeAnswered()
     const finished = this.#waits.takeFinished(state)
     const offered = takes.find(this.#isOffered)
@@ -296,12 +291,10 @@ export class QueueService {
   }
 
   #resumeRetries(nowMs: number): void {
-    this.#retries = this.#retries.filter(([job, call]) => {
-      if (this.#workers.notices.isAwaited(job, nowMs)) return true
+    for (const call of this.#jobs.takeDueRetries(nowMs)) {
       this.#inbox.push(call)
       this.#isTurnDue = true
-      return false
-    })
+    }
   }
 
   /** Notices that cannot be read are delivered again later. */
@@ -327,35 +320,12 @@ export class QueueService {
     for (const call of this.#clears.splice(0)) call.resolve(0)
   }
 
-  /** Whether a full disk has room for what the request would store. */
-  #fits(request: QueueOperation): boolean {
-    const { room } = this.#store
-    // Like starts, saves would use up the reserve before cleaning has reached their garbage.
-    if (request.op === 'save' && this.#store.cleaner.isBehind) return false
-    if (request.op === 'retryAll') return !room.isExhausted && room.spend(request.limit * RETRY_BYTES)
-    if (request.op !== 'report' && request.op !== 'save' && !isQueueChange(request)) return true
-    return !room.isExhausted && room.spend(this.#noteBytesOf(request))
-  }
-
-  /** The size of the notes that the request would store. */
-  #noteBytesOf(request: QueueOperation): number {
-    const { table } = this.#store.state
-    if (request.op === 'save') return request.saved.length + SAVE_BYTES
-    if (request.op === 'retry') return savedBytesOf(table, request.job)
-    if (request.op === 'retryAll') return table.saving.size > 0 ? ANSWER_BYTES : 0
-    if (request.op !== 'report') return 0
-    let bytes = 0
-    for (const { 0: job, 4: note } of request.outcomes)
-      bytes += noteBytes(note) + (Array.isArray(note) ? savedBytesOf(table, job) : 0)
-    return bytes
-  }
-
   /** Leaves reports for the next turn if their results would make the entry too large. */
   #takeInbox(): Item[] {
     let bytes = 0
     const end = this.#inbox.findIndex((item) => {
       if (bytes >= ANSWER_BYTES) return true
-      if (typeof item !== 'function') bytes += this.#noteBytesOf(item.request)
+      if (typeof item !== 'function') bytes += storedBytesOf(this.#store.state.table, item.request)
       return false
     })
     this.#hasLeftCalls = end >= 0
@@ -475,7 +445,7 @@ export class QueueService {
     const { request } = call
     const { state } = this.#store
     const workers = this.#workers
-    if (this.#store.room.isShort && !this.#fits(request)) {
+    if (this.#store.room.isShort && !fits(this.#store, request)) {
       if (request.op === 'report') workers.notices.renew(request.worker, nowMs)
       return this.#reject(call, noRoomError(this.#target.topic))
     }
@@ -511,7 +481,7 @@ export class QueueService {
       case 'retry':
       case 'find':
       case 'remove':
-        return this.#applyToJob(call as Call<typeof request.op>, nowMs)
+        return this.#jobs.apply(call as Call<typeof request.op>, nowMs)
       case 'settings':
         return () => state.settings
       case 'counts':
@@ -523,83 +493,13 @@ export class QueueService {
       case 'failures':
         return () => groupFailures(state.table, this.#store.lookup, request)
       case 'retryAll':
-        return this.#retryAll(call as Call<'retryAll'>, nowMs)
+        return this.#jobs.retryAll(call as Call<'retryAll'>, nowMs)
       case 'clear':
         return this.#onCleared(call as Call<'clear'>, this.#clearing.clear(request))
       case 'clearCounted':
         return this.#clearCounted(call as Call<'clearCounted'>)
     }
     return () => null
-  }
-
-  #applyToJob(
-    call: Call<'get' | 'result' | 'find' | 'cancel' | 'retry' | 'remove'>,
-    nowMs: number,
-  ): Answering | undefined {
-    const { request } = call
-    const { state, isFull } = this.#store
-    const { table } = state
-    const idHash = hashOfId(request.id)
-    const slot = state.find(idHash)
-    const job = slot < 0 ? -1 : table.double(slot, NUMBER)
-    if (request.op === 'result') this.#waits.noteAsked(job)
-    if (request.op === 'result' && (slot < 0 ? isFull : table.stateOf(slot) < DONE))
-      return void this.#waits.add(job, call as Call<'result'>)
-    if (slot < 0 && isFull) return this.#reject(call, unindexedError(this.#target.topic))
-    if (request.op === 'get' || request.op === 'result')
-      return (views) => views.job(table.slotOf(job), request.op === 'get')
-    if (request.op === 'find') return () => job
-    if (request.op === 'remove') {
-      // The job may have been replaced since it was named.
-      const earlier = state.findSuperseded(idHash)
-      if (earlier >= 0 && table.double(earlier, NUMBER) <= request.job) this.#cancel(earlier, nowMs)
-      if (job === request.job) {
-        if (table.stateOf(slot) === RUNNING) this.#cancel(slot, nowMs)
-        state.retire(slot)
-      }
-      return () => slot >= 0
-    }
-    if (request.op === 'cancel') {
-      const isMeant = (one: number): boolean => one >= 0 && table.double(one, NUMBER) <= (request.job ?? NEVER)
-      // A superseded job whose replacement has gone has no number to name it by.
-      const meant = [state.findSuperseded(idHash), slot].filter((one) => isMeant(one) || (one >= 0 && slot < 0))
-      const isCancelled = meant.map((one) => this.#cancel(one, nowMs)).includes(true)
-      return () => isCancelled
-    }
-    if (slot < 0) return () => false
-    const isEnded = table.stateOf(slot) === FAILED || table.stateOf(slot) === CANCELLED
-    // Otherwise an earlier copy of this request has revived the job, or another caller.
-    if (isEnded && job === request.job && table.double(slot, TIME_MS) === request.timeMs) {
-      if (request.mayWait && this.#workers.notices.isAwaited(job, nowMs))
-        return void this.#retries.push([job, call as Call<'retry'>])
-      state.retry(slot, nowMs)
-    }
-    return () => job === request.job
-  }
-
-  /** A failure concerns only this call, because nothing has been retried by then. */
-  async #retryAll(call: Call<'retryAll'>, nowMs: number): Promise<Answering | undefined> {
-    const { state } = this.#store
-    try {
-      const { slots, after } = await retryablePage(this.#store, call.request)
-      const jobs = slots.map((slot) => state.table.double(slot, NUMBER))
-      const awaited = jobs.findLast((job) => this.#workers.notices.isAwaited(job, nowMs))
-      if (awaited !== undefined) return void this.#retries.push([awaited, call])
-      if (!this.#store.room.spend(jobs.reduce((sum, job) => sum + savedBytesOf(state.table, job), 0)))
-        throw noRoomError(this.#target.topic)
-      for (const slot of slots) state.retry(slot, nowMs)
-      return () => ({ count: slots.length, after })
-    } catch (error) {
-      return this.#reject(call, error)
-    }
-  }
-
-  #cancel(slot: number, nowMs: number): boolean {
-    const { state } = this.#store
-    const isCancelled = state.cancel(slot, nowMs)
-    if (isCancelled && state.table.stateOf(slot) === RUNNING)
-      this.#workers.onCancelled(state.table.double(slot, NUMBER))
-    return isCancelled
   }
 
   /** A failure concerns only this call, because nothing has been removed by then. */
@@ -647,11 +547,11 @@ export class QueueService {
     const { state, room, lookup } = this.#store
     const { notices } = this.#workers
     this.#dueAlarm.set(
-      Math.min(state.dueMs(nowMs), notices.dueMs, this.#retries.length > 0 ? notices.awaitedUntilMs : NEVER),
+      Math.min(state.dueMs(nowMs), notices.dueMs, this.#jobs.hasRetries ? notices.awaitedUntilMs : NEVER),
     )
     this.#expiryAlarm.set(this.#mayExpire ? state.expiryMs : Number.POSITIVE_INFINITY)
-    const waits = this.#retries.length + this.#clears.length
-    const isWaiting = waits > 0 || !this.#waits.isEmpty || (room.isShort && this.#workers.size > 0)
+    const hasWaits = this.#jobs.hasRetries || this.#clears.length > 0
+    const isWaiting = hasWaits || !this.#waits.isEmpty || (room.isShort && this.#workers.size > 0)
     if (tickMs !== undefined && (isWaiting || lookup.hasCache || this.#workers.needsTicks))
       this.#tickTimer ??= clock.after(tickMs, () => this.#inTurn(this.#tick))
     if (pollMs !== undefined && this.#workers.size > 0)
@@ -667,7 +567,7 @@ export class QueueService {
     if (this.#clears.length === 0) this.#clearTicks = 0
     else if (++this.#clearTicks >= WAIT_TICKS) this.#endClears()
     this.#waits.tick()
-    for (const [, call] of this.#retries.splice(0)) call.resolve('again')
+    this.#jobs.endRetries()
   }
 
   readonly #endAllPolls = (): void => {
@@ -702,9 +602,3 @@ const rechecking = (clock: DueClock, recheckMs: number): DueClock => ({
   after: (ms, action) => clock.after(ms, action),
   recheckMs: Math.max(clock.recheckMs ?? 0, recheckMs),
 })
-
-const unindexedError = (topic: string): WalrusError =>
-  new WalrusError(
-    'RESOURCE_EXHAUSTED',
-    `queue ${topic} has more jobs than its index holds, and this id is not among the first; call again when the backlog is smaller`,
-  )
