@@ -16,17 +16,7 @@ export function internStrings<Value>(value: Value): Value {
   return copy as Value
 }
 
-/** Interning takes about a microsecond, so recent words are remembered. Longer ones are mostly ids. */
-const recent = new Map<string, string>()
-const RECENT_MAX = 256
-const RECENT_LENGTH_MAX = 32
-
+/** V8 always interns property names. An object without a prototype is a dictionary, so it needs no hidden class for each word. */
 function intern(word: string): string {
-  const known = word.length <= RECENT_LENGTH_MAX ? recent.get(word) : undefined
-  if (known !== undefined) return known
-  // V8 always interns property names. An object without a prototype is a dictionary, so it gets no hidden class for each word.
-  const [interned] = Object.keys({ __proto__: null, [word]: 0 })
-  if (recent.size === RECENT_MAX) recent.clear()
-  if (word.length <= RECENT_LENGTH_MAX) recent.set(interned, interned)
-  return interned
+  return Object.keys({ __proto__: null, [word]: 0 })[0]
 }

@@ -1,16 +1,6 @@
 import { expect, test } from 'vitest'
 import { internStrings } from '#core/intern-strings.js'
 
-test('internStrings keeps any number of words, short or long', () => {
-  const words = [
-    '__proto__',
-    '',
-    '7',
-    ...Array.from({ length: 1000 }, (_, index) => `${index}`.padEnd(index % 50, 'é')),
-  ]
-  expect([internStrings(words), internStrings(words)]).toEqual([words, words])
-})
-
 test('internStrings returns an equal copy of plain objects, and passes other values through unchanged', () => {
   const sent = structuredClone({
     type: 'open',
