@@ -19,49 +19,49 @@ importers:
         specifier: 0.0.27
         version: 0.0.27
       '@node-rs/crc32':
-        specifier: 1.10.8
+        specifier: ^1.10.8
         version: 1.10.8
       '@opentelemetry/api':
         specifier: '>=1.4.0'
         version: 1.9.0
       aws4:
-        specifier: 1.13.2
+        specifier: ^1.13.2
         version: 1.13.2
       cli-progress:
-        specifier: 3.12.0
+        specifier: ^3.12.0
         version: 3.12.0
       cli-table3:
-        specifier: 0.6.5
+        specifier: ^0.6.5
         version: 0.6.5
       comlink:
         specifier: 4.4.2
         version: 4.4.2
       commander:
-        specifier: 14.0.3
+        specifier: ^14.0.3
         version: 14.0.3
       croner:
-        specifier: 11.2.0
+        specifier: ^11.2.0
         version: 11.2.0
       csv-parse:
-        specifier: 7.0.3
+        specifier: ^7.0.3
         version: 7.0.3
       file-type:
-        specifier: 21.3.4
+        specifier: ^21.3.4
         version: 21.3.4(supports-color@8.1.1)
       fs-native-extensions:
         specifier: 1.5.1
         version: 1.5.1
       get-tsconfig:
-        specifier: 4.14.8
+        specifier: ^4.14.8
         version: 4.14.8
       hysnappy:
-        specifier: 1.1.1
+        specifier: ^1.1.1
         version: 1.1.1
       lz4-wasm-nodejs:
-        specifier: 0.9.2
+        specifier: ^0.9.2
         version: 0.9.2
       picocolors:
-        specifier: 1.1.1
+        specifier: ^1.1.1
         version: 1.1.1
       piscina:
         specifier: 5.3.2
@@ -70,7 +70,7 @@ importers:
         specifier: '>=15.0.0'
         version: 15.1.3
       zod:
-        specifier: 4.6.7
+        specifier: ^4.6.7
         version: 4.6.7
     devDependencies:
       '@biomejs/biome':
@@ -243,16 +243,16 @@ importers:
         specifier: 4.4.2
         version: 4.4.2
       croner:
-        specifier: 11.2.0
+        specifier: ^11.2.0
         version: 11.2.0
       get-tsconfig:
-        specifier: 4.14.8
+        specifier: ^4.14.8
         version: 4.14.8
       piscina:
         specifier: 5.3.2
         version: 5.3.2
       zod:
-        specifier: 4.6.7
+        specifier: ^4.6.7
         version: 4.6.7
     devDependencies:
       '@opentelemetry/api':
@@ -323,7 +323,7 @@ importers:
         specifier: 5.3.2
         version: 5.3.2
       zod:
-        specifier: 4.6.7
+        specifier: ^4.6.7
         version: 4.6.7
     devDependencies:
       msgpackr:
@@ -354,16 +354,16 @@ importers:
         specifier: workspace:*
         version: link:../store
       cli-progress:
-        specifier: 3.12.0
+        specifier: ^3.12.0
         version: 3.12.0
       cli-table3:
-        specifier: 0.6.5
+        specifier: ^0.6.5
         version: 0.6.5
       commander:
-        specifier: 14.0.3
+        specifier: ^14.0.3
         version: 14.0.3
       picocolors:
-        specifier: 1.1.1
+        specifier: ^1.1.1
         version: 1.1.1
     devDependencies:
       '@types/cli-progress':
@@ -419,7 +419,7 @@ importers:
         specifier: 1.5.1
         version: 1.5.1
       lz4-wasm-nodejs:
-        specifier: 0.9.2
+        specifier: ^0.9.2
         version: 0.9.2
 
   packages/ingest:
@@ -431,19 +431,19 @@ importers:
         specifier: workspace:*
         version: link:../core
       csv-parse:
-        specifier: 7.0.3
+        specifier: ^7.0.3
         version: 7.0.3
       file-type:
-        specifier: 21.3.4
+        specifier: ^21.3.4
         version: 21.3.4(supports-color@8.1.1)
       zod:
-        specifier: 4.6.7
+        specifier: ^4.6.7
         version: 4.6.7
 
   packages/kafka:
     dependencies:
       '@node-rs/crc32':
-        specifier: 1.10.8
+        specifier: ^1.10.8
         version: 1.10.8
       '@walrus-log/actors':
         specifier: workspace:*
@@ -452,7 +452,7 @@ importers:
         specifier: workspace:*
         version: link:../core
       hysnappy:
-        specifier: 1.1.1
+        specifier: ^1.1.1
         version: 1.1.1
 
   packages/store:
@@ -464,7 +464,7 @@ importers:
         specifier: workspace:*
         version: link:../core
       aws4:
-        specifier: 1.13.2
+        specifier: ^1.13.2
         version: 1.13.2
     devDependencies:
       '@aws-sdk/credential-provider-node':

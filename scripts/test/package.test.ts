@@ -55,6 +55,14 @@ it.each(['dependencies', 'optionalDependencies'])(
   },
 )
 
+it('a dependency has a range, unless the list of dependencies says why it is pinned', () => {
+  const { dependencies } = readJson(join(root, 'package.json'))
+  const pinned = Object.keys(dependencies).filter((name) => !dependencies[name].startsWith('^'))
+  const [, table] = readFileSync(join(root, 'docs/internals/dependencies.md'), 'utf8').split('| pinned |')
+  const explained = [...table.split('\n\n')[0].matchAll(/^\| `([^`…]+)`/gm)].map(([, name]) => name)
+  expect(pinned.sort()).toEqual(explained.sort())
+})
+
 it('every link in the packaged docs points to a packaged file, and every import in them names a real export', async () => {
   const files = readdirSync(installed, { recursive: true, encoding: 'utf8' })
   const pages = files.filter((file) => file.endsWith('.md')).map((file) => join(installed, file))
