@@ -2,6 +2,7 @@ import { relative } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { EVENTUALLY } from './packages/core/test/support/waiting.js'
+import { root } from './scripts/prepare.mjs'
 import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
 import { filesOf, secondsOf, sliceOf, testFiles, tiersRun, WORKERS } from './scripts/test-tiers.mjs'
 import { timesReporter } from './scripts/vitest-times.mjs'
@@ -26,10 +27,16 @@ const RESOURCES = [
 /** Set by scripts/test.mjs. If it is unset, the files named on the command line run regardless of their tier. */
 const tier = process.env['WALRUS_TEST_TIER'] ?? 'all'
 const timesFile = process.env['WALRUS_TEST_TIMES']
+const files = { all: testFiles(), resources: RESOURCES }[tier] ?? [...filesOf(tier), ...sliceOf(process.env)]
+
+/** Started in a package's folder, Vitest runs that package's tests. They expect the root as their working directory. */
+const folder = relative(root, process.cwd()).replaceAll('\\', '/')
+process.chdir(root)
 
 export default defineConfig({
   test: {
-    include: { all: testFiles(), resources: RESOURCES }[tier] ?? [...filesOf(tier), ...sliceOf(process.env)],
+    root,
+    include: folder === '' ? files : files.filter((file) => file.startsWith(`${folder}/`)),
     tags: [
       { name: 'deep', description: 'runs in the deep tier, unless it is recorded as fast' },
       { name: 'linux', description: 'needs Linux, and is skipped elsewhere', skip: process.platform !== 'linux' },
