@@ -18,7 +18,7 @@ class LongFirst extends BaseSequencer {
   }
 }
 
-/** `npm run bench:resources`: the files that also measure memory or processor time (packages/core/test/support/measured.ts). */
+/** `npm run bench resources`: the files that also measure memory or processor time (packages/core/test/support/measured.ts). */
 const RESOURCES = [
   'packages/actors/test/{log/backpressure,log/leaks,system/process}.test.ts',
   'packages/cluster/test/{replication/rules,world/outage}.test.ts',

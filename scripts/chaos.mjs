@@ -1,5 +1,5 @@
-// Runs the bank workload (packages/cluster/test/bank) on real processes: either a cluster that receives random signals (`npm run chaos --
-// --seconds 1200`), or a host with an object store that is repeatedly destroyed (`npm run chaos -- --losses 50`).
+// Runs the bank workload (packages/cluster/test/bank) on real processes: either a cluster that receives random signals (`npm run faults chaos --
+// --seconds 1200`), or a host with an object store that is repeatedly destroyed (`npm run faults chaos -- --losses 50`).
 
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -58,7 +58,7 @@ async function loseHosts() {
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(EXIT_INTERRUPTED))
 
 const length = values.losses === undefined ? `--seconds ${values.seconds}` : `--losses ${values.losses}`
-say(`npm run chaos -- ${length} --seed ${values.seed}\nData and logs: ${directory}`)
+say(`npm run faults chaos -- ${length} --seed ${values.seed}\nData and logs: ${directory}`)
 try {
   const checked = await (values.losses === undefined ? signalCluster() : loseHosts())
   process.stdout.write(`Passed:\n${checked.map((line) => `  ${line}\n`).join('')}`)

@@ -1,5 +1,5 @@
 // Runs the fault tests with real files and threads, for more iterations than the regular test run:
-// `npm run faults -- --kills 500 --damaged 1000 --stories 200`. A campaign runs only if its option is given.
+// `npm run faults files -- --kills 500 --damaged 1000 --stories 200`. A campaign runs only if its option is given.
 
 import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { readOptions } from './options.mjs'

@@ -38,7 +38,7 @@ const directory = mkdtempSync(join(tmpdir(), 'walrus-judge-'))
 /** @param {string} line */
 const say = (line) => process.stderr.write(`${line}\n`)
 const faults = values.faults === undefined ? '' : ` --faults ${values.faults}`
-const replay = `npm run judge -- --seconds ${values.seconds} --seed ${values.seed}${faults}${values.shared ? ' --shared' : ''}${values.mixed ? ' --mixed' : ''}\nData and logs: ${directory}`
+const replay = `npm run faults judge -- --seconds ${values.seconds} --seed ${values.seed}${faults}${values.shared ? ' --shared' : ''}${values.mixed ? ' --mixed' : ''}\nData and logs: ${directory}`
 
 /** @param {unknown} error @returns {never} */
 function fail(error) {

@@ -1,5 +1,5 @@
-// Runs the workload of packages/command/test/soak for a long time (`npm run soak -- --minutes 60`), or one of its operations many times
-// (`npm run soak -- --only producer --repeat 1000000`), and fails unless memory, descriptors, threads and disk space end flat.
+// Runs the workload of packages/command/test/soak for a long time (`npm run faults soak -- --minutes 60`), or one of its operations many times
+// (`npm run faults soak -- --only producer --repeat 1000000`), and fails unless memory, descriptors, threads and disk space end flat.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

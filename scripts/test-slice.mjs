@@ -97,4 +97,4 @@ if (files.length === 0 && !values['with-full']) refuse('No file of this slice ca
 
 env['WALRUS_TEST_SLICE'] = files.join()
 process.exitCode = await runNode(join(root, 'scripts/test.mjs'), [values['with-full'] ? 'full' : 'slice'], { env })
-if (files.length > 0) process.stdout.write(`To repeat the slice: npm run test:slice -- ${files.join(' ')}\n`)
+if (files.length > 0) process.stdout.write(`To repeat the slice: npm run suite slice -- ${files.join(' ')}\n`)

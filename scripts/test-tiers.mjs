@@ -166,7 +166,7 @@ export function tiersRun(file, env) {
   return sliceOf(env).includes(file) ? [tier, 'deep'] : [tier]
 }
 
-/** The test files that call `runSeeds`, directly or through a helper that they import. `npm run torture` runs them. */
+/** The test files that call `runSeeds`, directly or through a helper that they import. `npm run faults torture` runs them. */
 export function simulationFiles() {
   /** @param {string} path */
   const callsRunSeeds = (path) => existsSync(path) && /(?<!function )\brunSeeds\(/.test(readFileSync(path, 'utf8'))

@@ -1,4 +1,4 @@
-// `npm run torture -- --minutes N`. The first round runs the files with one seed per simulation, which shows what simulations they contain.
+// `npm run faults torture -- --minutes N`. The first round runs the files with one seed per simulation, which shows what simulations they contain.
 // Each later round runs only those tests, and divides the remaining time equally among them.
 
 import { randomInt } from 'node:crypto'
@@ -52,7 +52,7 @@ function summary(all, files) {
   const missing = files.filter((file) => !all.some((progress) => progress.file === file))
   const failures = all.flatMap(({ file, failed, running, seed }) =>
     [...failed, ...(running === undefined ? [] : [seed])].map(
-      (seed) => `FAILED: npm run torture -- --only ${file} --seeds 1 --from ${seed}`,
+      (seed) => `FAILED: npm run faults torture -- --only ${file} --seeds 1 --from ${seed}`,
     ),
   )
   const problems = [...missing.map((file) => `FAILED: no seed ran in ${file}`), ...new Set(failures)]

@@ -1,5 +1,5 @@
 // Runs seeded simulations of a log on a simulated disk, and of Raft peers, partition replicas and whole clusters on a simulated network:
-// `npm run torture -- --seeds 20000 --from 1`. A failing seed is printed with the command that replays it. With `--exhaustive`, tests that
+// `npm run faults torture -- --seeds 20000 --from 1`. A failing seed is printed with the command that replays it. With `--exhaustive`, tests that
 // normally sample a few fault points or rounds try every point and run many rounds. With `--minutes`, see torture-timed.mjs.
 //
 // The checks are in packages/core/test/simulation/story.ts, packages/core/test/model, packages/actors/test/simulation/writer-story.ts,

@@ -43,7 +43,7 @@ subscribe(SEED_CHANNEL, (message) => {
   else watchdog.postMessage({ what: `${place}, ${runningSeed}`, limitMs: SEED_LIMIT_MS })
 })
 
-// `npm run torture -- --minutes` reads each simulation's progress from a file, which outlasts a crash of this process.
+// `npm run faults torture -- --minutes` reads each simulation's progress from a file, which outlasts a crash of this process.
 const progressFolder = process.env['WALRUS_TORTURE_PROGRESS']
 if (progressFolder !== undefined)
   subscribe(SEED_CHANNEL, (progress) => {

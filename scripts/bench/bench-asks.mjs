@@ -1,4 +1,4 @@
-// Measures what an ask to an entity in another process costs, in this build and in an earlier one: `npm run bench:asks`.
+// Measures what an ask to an entity in another process costs, in this build and in an earlier one: `npm run bench asks`.
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

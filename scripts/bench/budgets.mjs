@@ -1,4 +1,4 @@
-// Prints the per-operation cost of each hot path, and exits with 1 if any is over budget: `npm run budgets`.
+// Prints the per-operation cost of each hot path, and exits with 1 if any is over budget: `npm run bench budgets`.
 
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'

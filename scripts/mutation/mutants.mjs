@@ -1,4 +1,4 @@
-// `npm run mutants`: breaks a copy of the code in one place at a time, and checks that a test finds each mutant.
+// `npm run faults mutants`: breaks a copy of the code in one place at a time, and checks that a test finds each mutant.
 
 import { readOptions, refuse } from '../options.mjs'
 import { prepare } from '../prepare.mjs'

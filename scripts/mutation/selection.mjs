@@ -51,5 +51,5 @@ export function commandOf(options) {
     if (typeof value === 'string') return [`--${name}`, quoted(value)]
     return value ? [`--${name}`] : []
   })
-  return `npm run mutants -- ${words.join(' ')}`
+  return `npm run faults mutants -- ${words.join(' ')}`
 }

@@ -1,4 +1,4 @@
-// The `rules` suite of `npm run mutants`: the rules of the lease model, fixes for past bugs in nodes, and the rules in `rules/`.
+// The `rules` suite of `npm run faults mutants`: the rules of the lease model, fixes for past bugs in nodes, and the rules in `rules/`.
 
 import { BALANCING_RULES } from './rules/balancing.mjs'
 import { BANK_RULES } from './rules/bank.mjs'

@@ -13,7 +13,7 @@ test('a test that hangs prints its waits and the output of its processes, and a 
   expect(stderr).toMatch(/waiting until a leader is elected\n(.* at .*\n)*.* at .*hanging\/fixture\.ts:14:/)
   expect(stderr).toMatch(/process \d+ \(running\): .*\n +no leader\n/)
   expect(stderr).toMatch(
-    /stuck .*fixture\.ts > blocks, seed 7 \(npm run torture -- --only hanging --seeds 1 --from 7\)/,
+    /stuck .*fixture\.ts > blocks, seed 7 \(npm run faults torture -- --only hanging --seeds 1 --from 7\)/,
   )
   expect(status).toBe(1)
 })

@@ -49,6 +49,6 @@ test('a part is written as I/N, with I from 1 to N', () => {
 
 test('a command has only the options that are set, quoted for a shell', () => {
   expect(commandOf({ part: '2/8', only: "a leader's lease", seeds: undefined, quick: true, list: false })).toBe(
-    "npm run mutants -- --part 2/8 --only 'a leader'\\''s lease' --quick",
+    "npm run faults mutants -- --part 2/8 --only 'a leader'\\''s lease' --quick",
   )
 })

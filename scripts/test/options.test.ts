@@ -17,6 +17,12 @@ it('a script lists its options with --help, and rejects an unknown option with a
   expect(cluster('--record-count')).toEqual({ status: 2, stdout: '', stderr })
 })
 
+it('a kind gets the arguments that follow it, and an unknown kind is refused with the list', () => {
+  expect(run('kinds.mjs', 'faults', 'files', '--help').stdout).toContain('--kills N')
+  expect(run('kinds.mjs', 'bench', 'budgets', 'asks').stderr).toContain('Unknown workload asks')
+  expect(run('kinds.mjs', 'faults', 'kills')).toMatchObject({ status: 2, stderr: expect.stringContaining('torture, ') })
+})
+
 it('budgets.mjs rejects an unknown workload before it measures anything', () => {
   const stderr =
     'Unknown workload asks; choose from send, append, topic-append, read, each, ask, subscription, shared-job, owner-job, queue-job\n'

@@ -1,4 +1,4 @@
-// Exercises an append, a group, an entity and a job's module under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run test:toolchains` runs all.
+// Exercises an append, a group, an entity and a job's module under real toolchains. Without `WALRUS_TOOLCHAINS`, only the quick ones run; `npm run suite toolchains` runs all.
 
 import { once } from 'node:events'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// Starts SeaweedFS on loopback, with made-up keys and a temporary directory, for tests, benchmarks and `npm run chaos`.
+// Starts SeaweedFS on loopback, with made-up keys and a temporary directory, for tests, benchmarks and `npm run faults chaos`.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -12,7 +12,7 @@ import type { StartResults } from './results.js'
 import { readResults } from './resume.js'
 import { SetUpTools } from './set-up/tools.js'
 
-const HELP = `Usage: npm run bench:peers -- start [options]
+const HELP = `Usage: npm run bench peers -- start [options]
 
 Times new processes from launch to their first durable write, with the log, better-sqlite3 and lmdb.
 
@@ -40,7 +40,7 @@ await database.flushed`,
   }
 }
 
-/** Implements `npm run bench:peers -- start`. Resolves to the text to print. */
+/** Implements `npm run bench peers -- start`. Resolves to the text to print. */
 export async function compareStarts(words: readonly string[], progress: (line: string) => void): Promise<string> {
   const other = words.find((word) => word.startsWith('--') && !OPTIONS.test(word))
   if (other !== undefined) throw new UsageError(`start does not accept ${other}; see start --help`)

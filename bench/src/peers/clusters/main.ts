@@ -9,7 +9,7 @@ import { CONTENDERS, WORKLOADS, type Workload } from './contenders.js'
 import { type ClusterResults, pageOf, type RunResults } from './page.js'
 import { type Figures, RunningCluster } from './running-cluster.js'
 
-const HELP = `Usage: npm run bench:peers -- clusters [options]
+const HELP = `Usage: npm run bench peers -- clusters [options]
 
 Compares three-node clusters on this machine, in interleaved rounds, and prints the page.
 
@@ -31,7 +31,7 @@ const WARM_TOPICS = 3
 type Progress = (line: string) => void
 type Chosen = ReturnType<typeof parseArguments>
 
-/** Implements `npm run bench:peers -- clusters`. Resolves to the text to print. */
+/** Implements `npm run bench peers -- clusters`. Resolves to the text to print. */
 export async function compareClusters(words: readonly string[], progress: Progress): Promise<string> {
   const other = words.find((word) => word.startsWith('--') && !OPTIONS.test(word))
   if (other !== undefined) throw new UsageError(`clusters does not accept ${other}; see clusters --help`)

@@ -74,7 +74,7 @@ function failuresOf({ rounds, failures }: RunResults): string[] {
 
 function manyTopicsOf(run: RunResults | undefined): string {
   const method = `200 clients wait for each acknowledgement, each on its own topic. The systems are configured as above, so they acknowledge only synced entries.
-This is a separate run on new clusters: \`npm run bench:peers -- clusters --workload topics --out docs/internals\` measures it alone, and keeps the other
+This is a separate run on new clusters: \`npm run bench peers -- clusters --workload topics --out docs/internals\` measures it alone, and keeps the other
 figures. The topics are created once, warmed up, written in every round, and read back at the end.`
   if (run === undefined) return `${method}\n\nThis workload has not been measured yet.`
   const rows = Object.keys(run.rounds).map((name) => [titleOf(name), spreadOf(valuesOf(run, name, 'topics'))])
@@ -94,7 +94,7 @@ export function pageOf(results: ClusterResults): string {
   ])
   return `# Clusters, side by side
 
-Three nodes of each system and their clients, all on one machine and one disk. \`npm run bench:peers -- clusters --out docs/internals\` writes this page
+Three nodes of each system and their clients, all on one machine and one disk. \`npm run bench peers -- clusters --out docs/internals\` writes this page
 from \`benchmarks-clusters.json\`. Rely on the ratios, because absolute numbers depend on the machine.
 
 ${conditionsOf(results)}

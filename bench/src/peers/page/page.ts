@@ -93,7 +93,7 @@ export function startSection({ machine, load, programs }: StartResults): string 
     `Each process loads its package, creates a log or a database, and waits until one record is on disk. The empty process is timed to its
 exit. The log starts two threads, so that the application never waits for the disk; better-sqlite3 writes on the calling thread.`,
     table(['process', 'ms', 'ratio to an empty process', 'peak memory, MiB', 'ratio to an empty process'], rows),
-    `Medians over ${empty.ms.length} rounds of \`npm run bench:peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
+    `Medians over ${empty.ms.length} rounds of \`npm run bench peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
     `The load average before the run was ${load.toFixed(1)}. The log's threads start in parallel only if cores are free.`,
   ])
 }

@@ -1,4 +1,4 @@
-// A small bank, written against the public API. The simulation of whole clusters and `npm run chaos` both run it.
+// A small bank, written against the public API. The simulation of whole clusters and `npm run faults chaos` both run it.
 //
 //   teller ──▶ deposits ── subscription ──▶ account (entity)
 //   teller ── ask, with an id ────────────▶ account ──▶ accounts (its events)

@@ -17,7 +17,7 @@ import { TextConnection } from '../support/text-connection.js'
 import { expectMixedJobs, startMixedJobs } from './mixed-jobs.js'
 import { Steps } from './steps.js'
 
-// Runs real nodes and clients of two builds together. `npm run test:deep` and `npm run faults -- --upgrades N` build the last release and
+// Runs real nodes and clients of two builds together. `npm run test:deep` and `npm run faults files -- --upgrades N` build the last release and
 // pass its location in an environment variable.
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']

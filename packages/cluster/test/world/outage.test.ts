@@ -7,7 +7,7 @@ import { newLedger, Traffic } from './clients.js'
 import { World } from './world.js'
 
 const MINUTE_MS = 60_000
-/** Extends the outage to an hour under `npm run torture -- --exhaustive --only world`. */
+/** Extends the outage to an hour under `npm run faults torture -- --exhaustive --only world`. */
 const LATER_MINUTES = timesOf(1, 55)
 /** The heap growth allowed for data that the simulation itself retains: the clients' entries, on three disks. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024

@@ -1,4 +1,4 @@
-// The short form of `npm run soak`, which counts resources instead of watching them over time.
+// The short form of `npm run faults soak`, which counts resources instead of watching them over time.
 
 import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'

@@ -17,7 +17,7 @@ export interface TortureCounts {
 export type Trace = (line: string) => void
 
 const isTortureRun = process.env['WALRUS_TORTURE_SEEDS'] !== undefined
-/** `npm run torture -- --minutes` gives each simulation a time instead of a number of seeds, and the whole run an end. */
+/** `npm run faults torture -- --minutes` gives each simulation a time instead of a number of seeds, and the whole run an end. */
 const isTimed = process.env['WALRUS_TORTURE_MS'] !== undefined
 const TIME_MS = Number(process.env['WALRUS_TORTURE_MS'])
 const END_MS = Number(process.env['WALRUS_TORTURE_END_MS'])
@@ -35,7 +35,7 @@ export const hasEnoughSeeds = (counts: TortureCounts, seeds: number): boolean =>
   counts.seeds >= seeds * (isTimed ? RANDOM_SEEDS_FACTOR : 1)
 
 /**
- * Runs the story for each seed. A story throws if a guarantee is violated. Except under `npm run torture`, the fixed seeds in `usual` are
+ * Runs the story for each seed. A story throws if a guarantee is violated. Except under `npm run faults torture`, the fixed seeds in `usual` are
  * used, so a failure points to a code change. `only` is a part of the calling test's path, used to select that test for a replay.
  */
 export async function runSeeds(
@@ -60,7 +60,7 @@ export async function runSeeds(
     if (isTortureRun && counts.seeds > 0 && counts.seeds % SEEDS_PER_REPORT === 0)
       print(`${counts.seeds} of ${seeds} seeds`)
     counts.seeds++
-    const name = `seed ${seed} (npm run torture -- --only ${usual.only} --seeds 1 --from ${seed})`
+    const name = `seed ${seed} (npm run faults torture -- --only ${usual.only} --seeds 1 --from ${seed})`
     publish(name)
     // Resources that a story closed, such as message ports, are freed only on the next turn of the event loop.
     await setImmediate()

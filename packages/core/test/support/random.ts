@@ -1,4 +1,4 @@
-/** The seed of all random tests. It is fixed, so a failure points to a code change. `npm run torture` and `npm run faults` try others. */
+/** The seed of all random tests. It is fixed, so a failure points to a code change. `npm run faults torture` and `npm run faults files` try others. */
 export const SEED = Number(process.env['WALRUS_TEST_SEED'] ?? 1)
 
 /** Returns a random number in [0, 1). */

@@ -7,7 +7,7 @@ import { KNOWN_DIFFERENCES } from './known-differences.js'
 import { RECORD_STORIES } from './record-stories.js'
 import { TOPIC_STORIES } from './topic-stories.js'
 
-// `npm run kafka:compare`. Each story sends the same requests to Apache Kafka and to an embedded listener, and compares every field.
+// `npm run suite kafka-compare`. Each story sends the same requests to Apache Kafka and to an embedded listener, and compares every field.
 
 const atEnd = atSuiteEnd()
 const ports: number[] = []

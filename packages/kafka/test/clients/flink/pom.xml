@@ -1,4 +1,4 @@
-<!-- Only `npm run kafka:transactions` installs these jars. The connector uses reflection on Kafka's client, so it needs its own version. -->
+<!-- Only `npm run suite kafka-transactions` installs these jars. The connector uses reflection on Kafka's client, so it needs its own version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>walrus-log</groupId>

@@ -1,4 +1,4 @@
-<!-- Only `npm run kafka:transactions` installs these jars. -->
+<!-- Only `npm run suite kafka-transactions` installs these jars. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>walrus-log</groupId>
