@@ -43,7 +43,7 @@ export const QUEUE_SERVICE_RULES = [
   ]),
   inScript('outcome of an earlier one', 'invariant 3: an outcome counts only for its lease', [
     WORKERS,
-    '«state.table.leases.get(job)[2] !== sequence»',
+    '«state.table.leases.get(job).sequence !== sequence»',
     'false',
   ]),
   inScript('the job that takes its offset', 'invariant 3: an outcome counts only for its job', [
@@ -63,7 +63,7 @@ export const QUEUE_SERVICE_RULES = [
   ]),
   inScript('repeated, or out of date', 'invariant 4: a repeated take returns no job of its first copy', [
     WORKERS,
-    '«leases.get(job)[2] < sequence»',
+    '«leases.get(job).sequence < sequence»',
     'true',
   ]),
   inSeeds('invariant 5: a turn reads the new jobs first', [STORE, 'if («this.seen >= end» ||', 'this.seen + 1 >= end']),
@@ -110,10 +110,10 @@ export const QUEUE_SERVICE_RULES = [
     'if («port.isGone(worker.id, worker.process)»)',
     'true',
   ]),
-  inSaves('saved states are fenced', 'a save needs the lease', [SAVED, '«lease[2] !== sequence»', 'false']),
+  inSaves('saved states are fenced', 'a save needs the lease', [SAVED, '«lease.sequence !== sequence»', 'false']),
   inSaves('ignores a late repeat', 'a late save restores no older state', [
     SAVED,
-    'if («number <= (lease[7] ?? 0)»)',
+    'if («number <= lease.saves»)',
     'false',
   ]),
   inSaves('saved states are fenced', 'a failure keeps the saved state', [

@@ -11,6 +11,7 @@ import {
   isSuspect,
   type JobHeader,
   type JobNote,
+  type JobRecord,
   LAST_CHANCE,
   LONG_BLOCK_MS,
   type OutcomeKind,
@@ -33,6 +34,7 @@ import type { ThreadWatch, Watched } from './thread-watch.js'
 const GROUP = 'workers'
 /** How often a job's time limit is extended for blocks, so that it also holds in a thread that is always blocked. */
 const EXTENSIONS_MAX = 3
+const NO_RECORD = [undefined, 0, null, null] as const
 
 /** The threads that run a module's handler. They belong to the actor system, which is a higher layer. */
 export interface HandlerThreads {
@@ -96,7 +98,13 @@ export class JobRun implements Watched, RunLink {
   excusedMs = 0
   blockedMs = 0
   readonly #host: RunHost
-  readonly #grant: Grant
+  /** The attempts that have failed, and the crashes in a row. */
+  readonly #tries: number
+  readonly #crashes: number
+  /** Null if it is damaged. */
+  readonly #record: JobRecord | null
+  readonly #id: string | undefined
+  readonly #input: Uint8Array | null
   readonly #headers: Record<string, unknown>
   #controller: AbortController | undefined
   #postponedMs: number | undefined
@@ -108,17 +116,24 @@ export class JobRun implements Watched, RunLink {
   #isHandedOver = false
 
   constructor(host: RunHost, grant: Grant, sequence: number) {
-    this.job = grant[0]
+    // Unlike an array's pattern, these need no iterator.
+    const { 0: job, 1: tries, 2: crashes, 3: record, 4: mark, 5: saved } = grant
+    const { 0: id, 2: headers, 3: input } = record ?? NO_RECORD
+    this.job = job
     this.sequence = sequence
-    this.mark = grant[4]
-    this.saved = grant[5]
+    this.mark = mark
+    this.saved = saved
     this.#host = host
-    this.#grant = grant
-    this.#headers = headersOf(grant[3]?.[2] ?? null)
+    this.#tries = tries
+    this.#crashes = crashes
+    this.#record = record
+    this.#id = id
+    this.#input = input
+    this.#headers = headersOf(headers)
   }
 
   get id(): string {
-    return this.#grant[3]![0]
+    return this.#id!
   }
 
   get tenant(): string | undefined {
@@ -126,7 +141,7 @@ export class JobRun implements Watched, RunLink {
   }
 
   get attempt(): number {
-    return this.#grant[1] + 1
+    return this.#tries + 1
   }
 
   /** It is created on first use, because that costs more than an empty job. */
@@ -140,33 +155,33 @@ export class JobRun implements Watched, RunLink {
   }
 
   get name(): string {
-    return `job ${shown(this.#grant[3]?.[0])} of queue ${this.#host.topic}`
+    return `job ${shown(this.#id)} of queue ${this.#host.topic}`
   }
 
   get isSuspect(): boolean {
-    return this.#grant[2] === SUSPECT_CRASHES || this.isLastChance
+    return this.#crashes === SUSPECT_CRASHES || this.isLastChance
   }
 
   /** A service of 0.7.0 hands such a job out like any other. */
   get isLastChance(): boolean {
-    return this.#grant[2] === LAST_CHANCE && this.#host.knowsBlocks
+    return this.#crashes === LAST_CHANCE && this.#host.knowsBlocks
   }
 
   /** Resolves when the handler has returned or timed out, and the run has an outcome. Never rejects. */
   async call(): Promise<void> {
-    const [, , crashes, record] = this.#grant
-    if (record === null) return this.#giveUp(damagedError())
+    const crashes = this.#crashes
+    if (this.#record === null) return this.#giveUp(damagedError())
     if (crashes >= TIMED_OUT) return this.#fail(blockedError())
     if (crashes > LAST_CHANCE) return this.#giveUp(crashError(crashes - LAST_CHANCE + SUSPECT_CRASHES + 1))
     if (crashes > SUSPECT_CRASHES && !isSuspect(crashes)) return this.#giveUp(crashError(crashes))
     const { codec, options, watch, handle, walrus } = this.#host
-    if (typeof handle !== 'function') return this.#callOnThread(handle!, record[3])
+    if (typeof handle !== 'function') return this.#callOnThread(handle!, this.#input)
     const { timeoutMs } = options
     let result: unknown
     let failure: { error: unknown } | undefined
     this.startedMs = watch.begin(this)
     try {
-      const input = decodeValue(codec, record[3])
+      const input = decodeValue(codec, this.#input)
       // Each call has a context of its own, so that `enterWith` reaches no other job.
       const called = inNoContext(() => this.#inTrace(() => handle(input, contextOf(this, walrus))))
       watch.look()
@@ -328,13 +343,13 @@ export class JobRun implements Watched, RunLink {
     const host = this.#host
     if (this.isAborted || host.isCausedByShutdown(error)) return this.end('release')
     if (isNonRetryable(error)) return this.#giveUp(error)
-    const attempts = this.#grant[1] + 1
+    const attempts = this.attempt
     const { retryMs } = jobHeaderOf(this.#headers)
     let delayMs: number | undefined
     try {
       delayMs = retryMs === undefined ? host.options.pauseMs(attempts, error) : retryMs[attempts - 1]
     } catch (thrown) {
-      const attempt = `attempt ${attempts} of job ${JSON.stringify(this.#grant[3]![0])}, which failed with ${summaryOf(error)}`
+      const attempt = `attempt ${attempts} of job ${JSON.stringify(this.#id)}, which failed with ${summaryOf(error)}`
       return this.#giveUp(thrown instanceof RetryFault ? thrown.errorFor(attempt) : thrown)
     }
     if (isDelay(delayMs)) this.end('retry', delayMs, noteOf(error))
@@ -344,10 +359,10 @@ export class JobRun implements Watched, RunLink {
   /** If the dead letter cannot be written, the job still stays in the queue as failed. */
   async #giveUp(error: unknown): Promise<void> {
     const host = this.#host
-    const [offset, tries, , record] = this.#grant
+    const [offset, record] = [this.job, this.#record]
     if (this.isAborted) return this.end('release')
     if (host.options.deadLetters === undefined || record === null) {
-      host.onGivenUp(record?.[0] ?? `#${offset}`, error)
+      host.onGivenUp(this.#id ?? `#${offset}`, error)
       return this.end('failed', 0, noteOf(error))
     }
     const [id, timestamp, , bytes] = record
@@ -361,7 +376,7 @@ export class JobRun implements Watched, RunLink {
       timestamp,
     }
     try {
-      await (await host.deadLetters()).put(failed, { topic: host.topic, group: GROUP, attempts: tries + 1 }, error)
+      await (await host.deadLetters()).put(failed, { topic: host.topic, group: GROUP, attempts: this.attempt }, error)
       this.end('failed', 0, noteOf(error))
     } catch (cause) {
       if (host.isCausedByShutdown(cause)) return this.end('release')
@@ -372,8 +387,8 @@ export class JobRun implements Watched, RunLink {
 
   /** The job after this outcome, for a hook. */
   describe(state: 'done' | 'failed', note: JobNote, timeMs: number): SentJob {
-    const [job, tries, , record] = this.#grant
-    const sent: SentJob = { job, state, attempts: tries + 1, timeMs, progress: null, record, note, isNoteLost: false }
+    const [job, attempts, record] = [this.job, this.attempt, this.#record]
+    const sent: SentJob = { job, state, attempts, timeMs, progress: null, record, note, isNoteLost: false }
     if (state === 'failed' && this.saved !== undefined) sent.saved = this.saved
     return sent
   }

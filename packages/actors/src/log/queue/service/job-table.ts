@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import { assert } from '@walrus-log/core'
+import type { Lease } from './lease.js'
 import { SlotIndex } from './slot-index.js'
 
 /** The indexes of `JOB_STATES`. */
@@ -90,22 +91,6 @@ const PAST_MS = 1000
 /** Whether the job's wait counts from when it was added, instead of its due time. */
 export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
   dueMs !== undefined && dueMs < timestampMs - PAST_MS
-
-/**
- * Who runs a job. `sequence` is that of the take that was granted it. `waitedMs` is how long the job had been ready, and `isBeside` marks a suspect
- * that is not alone; 0.7.0 omits both. A job that `isSuperseded` was replaced or removed, and no longer has its id. `saves` is the
- * number of its last stored save.
- */
-export type Lease = [
-  worker: number,
-  process: number,
-  sequence: number,
-  isCancelled: boolean,
-  waitedMs?: number,
-  isBeside?: boolean,
-  isSuperseded?: boolean,
-  saves?: number,
-]
 
 /** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last four. */
 export type TablePart = [
@@ -264,7 +249,7 @@ export class JobTable {
   /** Whether the job is hidden or superseded. */
   hasLostId(slot: number): boolean {
     if (this.stateOf(slot) !== RUNNING) return this.isHidden(slot)
-    return this.leases.get(this.double(slot, NUMBER))?.[6] === true
+    return this.leases.get(this.double(slot, NUMBER))?.isSuperseded === true
   }
 
   /** Whether a redriven letter takes the job's id. A replaced job can have several letters, and the newest input must run last. */

@@ -9,17 +9,8 @@ import { DUE_HEADER, isScheduleId, JOB_HEADER, MANUAL_HEADER } from '../../commo
 import { REDRIVEN_HEADER } from '../../read/batch.js'
 import { CONTROL_HEADER } from '../../read/control-records.js'
 import { pack, unpack } from '../../values/msgpack.js'
-import {
-  hashOfId,
-  type JobTable,
-  type Lease,
-  type NewJob,
-  NUMBER,
-  RUNNING,
-  type TablePart,
-  TIME_MS,
-  TRIES,
-} from './job-table.js'
+import { hashOfId, type JobTable, type NewJob, NUMBER, RUNNING, type TablePart, TIME_MS, TRIES } from './job-table.js'
+import type { StoredLease } from './lease.js'
 import { packRows } from './pack-rows.js'
 
 const VERSION = 1
@@ -37,7 +28,7 @@ export type Row = [
   tries: number,
   crashes: number,
   timeMs: number,
-  lease: Lease | null,
+  lease: StoredLease | null,
   note?: StoredNote,
   copy?: JobRecord,
   durationMs?: number,
@@ -50,7 +41,7 @@ export function rowOf(table: JobTable, slot: number, note: StoredNote | undefine
   const tries = table.int(slot, TRIES)
   const crashes = table.crashesOf(slot)
   const timeMs = table.double(slot, TIME_MS)
-  const lease = state === RUNNING ? table.leases.get(job)! : null
+  const lease = state === RUNNING ? table.leases.get(job)!.toStored() : null
   if (note === undefined && copy === undefined) return [job, state, tries, crashes, timeMs, lease]
   const row: Row = [job, state, tries, crashes, timeMs, lease, note as StoredNote]
   if (copy === undefined) return row

@@ -102,7 +102,7 @@ export class QueueReader {
         ids.delete(known)
         // An unfinished job may start before the service sees its replacement, so the reader starts over once that is decided.
         this.#guesses.push([job, table.stateOf(known) < DONE])
-        if (table.stateOf(known) === RUNNING) table.leases.get(table.double(known, NUMBER))![6] = true
+        if (table.stateOf(known) === RUNNING) table.leases.get(table.double(known, NUMBER))!.isSuperseded = true
         else table.remove(known)
       }
       if (schedule !== undefined) occurring.add(schedule)
@@ -139,7 +139,7 @@ async function statusOf({ table, head, next, isFull }: QueueReplay, views: Queue
       waitingSinceMs = Math.min(waitingSinceMs ?? Number.POSITIVE_INFINITY, table.double(slot, TIME_MS))
   }
   const running = new Map<number, number>()
-  for (const [worker] of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
+  for (const { worker } of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
   const workers = [...running].map(([id, jobs]) => ({ id, host: null, pid: null, parallel: jobs, running: jobs }))
   const oldestRunning = await views.oldestRunning()
   return { counts, isPaused: settings.isPaused, seen: next, settings, isFull, waitingSinceMs, oldestRunning, workers }

@@ -11,6 +11,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
+import { Lease } from './lease.js'
 import {
   type Entry,
   type EntryHead,
@@ -160,7 +161,7 @@ export class QueueReplay {
     if (durationMs !== undefined) table.setDurationMs(slot, durationMs)
     table.setInt(slot, TRIES, tries)
     if (lease === null) table.leases.delete(number)
-    else table.leases.set(number, lease)
+    else table.leases.set(number, Lease.fromStored(lease))
     if (copy !== undefined) table.setDouble(slot, RECORD_AT, offset)
     if (note === undefined) return
     table.setDouble(slot, NOTE_AT, note === null ? -1 : offset)

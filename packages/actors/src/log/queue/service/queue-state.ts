@@ -20,7 +20,6 @@ import {
   isOverdue,
   JobList,
   type JobTable,
-  type Lease,
   type NewJob,
   NOTE_BYTES,
   NUMBER,
@@ -29,6 +28,7 @@ import {
   TRIES,
   WAITING,
 } from './job-table.js'
+import type { Lease } from './lease.js'
 import { noteBytes, type StoredNote, savedOf, withState } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
 import { SlotIndex } from './slot-index.js'
@@ -249,8 +249,8 @@ export class QueueState {
   #maybeFailEarly(slot: number, { failed }: NewJob, nowMs: number): void {
     const job = this.table.double(slot, NUMBER)
     const lease = this.table.leases.get(job)
-    if (lease === undefined || failed?.[0] !== job || failed[1] !== lease[2]) return
-    this.endedEarly.push([lease[0], job])
+    if (lease === undefined || failed?.[0] !== job || failed[1] !== lease.sequence) return
+    this.endedEarly.push([lease.worker, job])
     this.end(slot, 'failed', nowMs, 0, [REDRIVEN_ERROR, null])
   }
 
@@ -349,10 +349,8 @@ export class QueueState {
   save(slot: number, number: number, note: JobNote): void {
     const { table } = this
     const lease = table.leases.get(table.double(slot, NUMBER))!
-    lease[4] ??= 0
-    lease[5] = false
-    lease[6] ??= false
-    lease[7] = number
+    lease.isBeside = false
+    lease.saves = number
     table.setState(slot, RUNNING, 0, table.double(slot, TIME_MS))
     this.store(slot, note)
   }
@@ -379,10 +377,7 @@ export class QueueState {
     this.#ids.delete(slot)
     this.changes.freedIds.add(table.int(slot, ID_HASH))
     if (table.stateOf(slot) !== RUNNING) return this.#hideOrDrop(slot)
-    const lease = table.leases.get(table.double(slot, NUMBER))!
-    lease[4] ??= 0
-    lease[5] ??= false
-    lease[6] = true
+    table.leases.get(table.double(slot, NUMBER))!.isSuperseded = true
     this.#superseded.add(slot)
     this.store(slot)
   }
@@ -545,7 +540,7 @@ export class QueueState {
   start(slot: number, lease: Lease, nowMs: number): void {
     const { table } = this
     assert(this.isStartable(slot), 'a job has at most one lease, and its tenant has room')
-    lease[4] = Math.max(nowMs - table.double(slot, TIME_MS), 0)
+    lease.waitedMs = Math.max(nowMs - table.double(slot, TIME_MS), 0)
     this.#move(slot, RUNNING, table.crashesOf(slot), nowMs)
     table.leases.set(table.double(slot, NUMBER), lease)
     this.#rate?.started(nowMs, this.counts[WAITING] > 0)
@@ -559,26 +554,26 @@ export class QueueState {
     const lease = table.leases.get(table.double(slot, NUMBER))
     assert(lease !== undefined, 'only a running job ends')
     const isFailure = kind === 'retry' || kind === 'failed'
-    const readyMs = table.double(slot, TIME_MS) - (lease[4] ?? 0)
+    const readyMs = table.double(slot, TIME_MS) - lease.waitedMs
     const finished = kind === 'done' ? DONE : FAILED
-    if (lease[6]) this.#endSuperseded(slot)
-    if (lease[3]) this.#move(slot, CANCELLED, 0, nowMs)
+    if (lease.isSuperseded) this.#endSuperseded(slot)
+    if (lease.isCancelled) this.#move(slot, CANCELLED, 0, nowMs)
     else if (kind === 'crash' || kind === 'release')
       this.#move(slot, WAITING, table.crashesOf(slot) + Number(kind === 'crash'), readyMs)
     else if (kind === 'done' || kind === 'failed')
       this.#move(slot, finished, Number((this.hooks & hookOf(finished)) !== 0), nowMs)
     else this.#move(slot, DELAYED, 0, nowMs + delayMs)
-    if (isFailure && !lease[3]) table.setInt(slot, TRIES, table.int(slot, TRIES) + 1)
-    if (isFailure && !lease[3]) this.#storeError(slot, note)
-    else this.store(slot, kind === 'done' && !lease[3] ? note : undefined)
-    if (lease[6]) this.#hideOrDrop(slot)
+    if (isFailure && !lease.isCancelled) table.setInt(slot, TRIES, table.int(slot, TRIES) + 1)
+    if (isFailure && !lease.isCancelled) this.#storeError(slot, note)
+    else this.store(slot, kind === 'done' && !lease.isCancelled ? note : undefined)
+    if (lease.isSuperseded) this.#hideOrDrop(slot)
   }
 
   /** A running job is cancelled when its lease ends. Returns false if the job is done or has failed. */
   cancel(slot: number, nowMs: number): boolean {
     const state = this.table.stateOf(slot)
     if (state >= DONE) return state === CANCELLED
-    if (state === RUNNING) this.table.leases.get(this.table.double(slot, NUMBER))![3] = true
+    if (state === RUNNING) this.table.leases.get(this.table.double(slot, NUMBER))!.isCancelled = true
     else this.#move(slot, CANCELLED, 0, nowMs)
     this.store(slot)
     return true

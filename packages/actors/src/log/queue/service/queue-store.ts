@@ -13,6 +13,7 @@ import {
   type TablePart,
   WAITING,
 } from './job-table.js'
+import { Lease } from './lease.js'
 import { type CleanerPort, QueueCleaner } from './queue-cleaner.js'
 import { encodeEntry, itemsOf, newJobOf, type Offer, type Row, rowOf, type StoredNote } from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
@@ -157,7 +158,7 @@ export class QueueStore {
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
     // The earlier service may have handed this job out before it wrote the next entry, and before a later record replaced it.
     if (this.#isOpening && this.offer !== null && this.offered.isValid && this.offered.job === job.number)
-      state.start(slot, [...this.offer, false], nowMs)
+      state.start(slot, new Lease(...this.offer), nowMs)
     if (slot < 0) this.#duplicates.add(job.number)
     else this.lookup.onAdmitted(state.table, slot, record, isKept ? stored : undefined)
     return true

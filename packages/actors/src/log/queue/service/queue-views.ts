@@ -98,7 +98,7 @@ export class QueueViews {
       note: Array.isArray(note) ? errorIn(note) : own(note),
       // A damaged result must not pass for none.
       isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
-      isCancelling: table.leases.get(job)?.[3] === true,
+      isCancelling: table.leases.get(job)?.isCancelled === true,
     }
     if (Array.isArray(note) && note[2] !== undefined) sent.saved = new Uint8Array(note[2])
     if (state === RUNNING && table.hasLostId(slot)) sent.isSuperseded = true
@@ -125,6 +125,6 @@ export class QueueViews {
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       return [null]
     })
-    return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)![0] }
+    return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)!.worker }
   }
 }

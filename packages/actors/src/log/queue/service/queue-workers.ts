@@ -15,6 +15,7 @@ import {
 } from '../../common/queue.js'
 import { JobNotices } from './job-notices.js'
 import { ID_HASH, NUMBER, RECORD_BYTES, RUNNING, TIME_MS, WAITING } from './job-table.js'
+import { Lease } from './lease.js'
 import type { Offer } from './queue-format.js'
 import type { QueueState } from './queue-state.js'
 import { ANSWER_BYTES } from './queue-views.js'
@@ -117,7 +118,7 @@ export class QueueWorkers {
     this.#store = store
     this.#port = port
     this.notices = new JobNotices(store, nowMs)
-    for (const [job, [id, process, sequence]] of store.state.table.leases) {
+    for (const [job, { worker: id, process, sequence }] of store.state.table.leases) {
       const worker = this.#workerOf(id, process)
       worker.jobs.set(job, null)
       worker.grantedAt = Math.max(worker.grantedAt, sequence)
@@ -202,10 +203,10 @@ export class QueueWorkers {
     const held = new Set(running.concat(ending))
     // The reply with such a job never arrived. A repeated take says nothing about the jobs that its first copy was granted.
     for (const job of lastFirst(worker))
-      if (!held.has(job) && leases.get(job)![2] < sequence) this.#end(worker, job, 'release', nowMs)
+      if (!held.has(job) && leases.get(job)!.sequence < sequence) this.#end(worker, job, 'release', nowMs)
     if (isBeside) for (const job of worker.jobs.keys()) this.#markBeside(job)
     const lost = running.filter((job) => !worker.jobs.has(job))
-    const cancelled = running.filter((job) => worker.jobs.has(job) && leases.get(job)![3])
+    const cancelled = running.filter((job) => worker.jobs.has(job) && leases.get(job)!.isCancelled)
     const reply = { grants: null, lost, cancelled, hasSuspects: false, isFirst: worker.sequence < 0, knowsBlocks: true }
     const isSpent = sequence <= Math.max(worker.grantedAt, worker.wokenAt) || lost.length > 0
     const bytes = isSpent ? ANSWER_BYTES : 0
@@ -221,9 +222,8 @@ export class QueueWorkers {
   #markBeside(job: number): void {
     const { state } = this.#store
     const [slot, lease] = [state.table.slotOf(job), state.table.leases.get(job)!]
-    if (state.table.crashesOf(slot) !== SUSPECT_CRASHES || lease[5]) return
-    lease[4] ??= 0
-    lease[5] = true
+    if (state.table.crashesOf(slot) !== SUSPECT_CRASHES || lease.isBeside) return
+    lease.isBeside = true
     state.store(slot)
   }
 
@@ -248,7 +248,7 @@ export class QueueWorkers {
     // Otherwise it would get the same jobs again.
     if (worker.take !== undefined && worker.sequence <= sequence) spend(worker.take)
     for (const job of lastFirst(worker)) {
-      const [, , grantedAt, isCancelled] = leases.get(job)!
+      const { sequence: grantedAt, isCancelled } = leases.get(job)!
       if (grantedAt > sequence || !(isOver || isCancelled)) continue
       worker.jobs.delete(job)
       this.#release(job, culprit === 'unknown' ? 'suspect' : culprit === job ? 'culprit' : undefined, nowMs)
@@ -279,7 +279,7 @@ export class QueueWorkers {
     worker.ticksLeft = SILENT_TICKS_MAX
     for (const [job, value] of progress) if (worker.jobs.has(job)) worker.jobs.set(job, new Uint8Array(value))
     for (const [job, sequence, kind, delayMs, note, mark, blame] of outcomes) {
-      if (!worker.jobs.has(job) || state.table.leases.get(job)![2] !== sequence) continue
+      if (!worker.jobs.has(job) || state.table.leases.get(job)!.sequence !== sequence) continue
       worker.jobs.delete(job)
       const slot = state.table.slotOf(job)
       const isOwn = mark === undefined || mark === state.table.int(slot, ID_HASH)
@@ -312,7 +312,7 @@ export class QueueWorkers {
     const withdrawals = this.#withdrawals
     const unstarted = started === 0 ? lastFirst(worker) : worker.granted.slice(started).reverse()
     for (const job of unstarted) {
-      if (!worker.jobs.has(job) || leases.get(job)![2] !== sequence) continue
+      if (!worker.jobs.has(job) || leases.get(job)!.sequence !== sequence) continue
       this.#end(worker, job, 'release', nowMs)
       withdrawals.set(job, (withdrawals.get(job) ?? 0) + 1)
       if (withdrawals.size > REQUEST_JOBS_MAX) withdrawals.delete(withdrawals.keys().next().value!)
@@ -332,11 +332,11 @@ export class QueueWorkers {
 
   #end(worker: Worker, job: number, kind: 'crash' | 'release', nowMs: number): void {
     const { state } = this.#store
-    assert(state.table.leases.get(job)?.[0] === worker.id, "a worker's jobs are those that it has leased")
+    assert(state.table.leases.get(job)?.worker === worker.id, "a worker's jobs are those that it has leased")
     worker.jobs.delete(job)
     const slot = state.table.slotOf(job)
     // Another job may have caused the crash.
-    const isExcused = kind === 'crash' && state.table.leases.get(job)![5] === true && !this.#hasOldWorker
+    const isExcused = kind === 'crash' && state.table.leases.get(job)!.isBeside && !this.#hasOldWorker
     if (isExcused) state.table.setState(slot, RUNNING, LAST_CHANCE, state.table.double(slot, TIME_MS))
     state.end(slot, isExcused ? 'release' : kind, nowMs)
   }
@@ -351,18 +351,18 @@ export class QueueWorkers {
 
   /** Call when a running job has been cancelled. */
   onCancelled(job: number): void {
-    const { take } = this.#workers.get(this.#store.state.table.leases.get(job)![0])!
+    const { take } = this.#workers.get(this.#store.state.table.leases.get(job)!.worker)!
     if (take?.call.request.running.includes(job)) take.reply.cancelled.push(job)
   }
 
   /** Whether the job runs, and its worker's waiting take announces its outcome. */
   isEnding(job: number): boolean {
     const lease = this.#store.state.table.leases.get(job)
-    return lease !== undefined && this.#workers.get(lease[0])?.take?.call.request.ending.includes(job) === true
+    return lease !== undefined && this.#workers.get(lease.worker)?.take?.call.request.ending.includes(job) === true
   }
 
   progressOf(job: number): Uint8Array | null {
-    return this.#workers.get(this.#store.state.table.leases.get(job)![0])!.jobs.get(job) ?? null
+    return this.#workers.get(this.#store.state.table.leases.get(job)!.worker)!.jobs.get(job) ?? null
   }
 
   /** Whether a check could change anything. */
@@ -445,7 +445,7 @@ export class QueueWorkers {
         const take = worker.take!
         const job = state.table.double(slot, NUMBER)
         assert(worker.grantedAt < worker.sequence || take.granted.length > 0, 'a take is granted jobs once')
-        state.start(slot, [worker.id, worker.process, worker.sequence, false, 0], nowMs)
+        state.start(slot, new Lease(worker.id, worker.process, worker.sequence), nowMs)
         if (take.call.request.isBeside) this.#markBeside(job)
         take.granted.push(job)
         take.bytes += state.table.int(slot, RECORD_BYTES) + savedBytesOf(state.table, job)

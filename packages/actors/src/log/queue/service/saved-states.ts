@@ -19,8 +19,8 @@ export async function saveState(store: QueueStore, request: QueueOperation<'save
   const { worker, job, sequence, mark, number, saved } = request
   const { state } = store
   const [lease, slot] = [state.table.leases.get(job), state.table.slotOf(job)]
-  if (lease?.[0] !== worker || lease[2] !== sequence || mark !== state.table.int(slot, ID_HASH)) return false
-  if (number <= (lease[7] ?? 0)) return true
+  if (lease?.worker !== worker || lease.sequence !== sequence || mark !== state.table.int(slot, ID_HASH)) return false
+  if (number <= lease.saves) return true
   const [note] = await notesOf(store, [slot]).catch((error) => {
     // The save replaces what is damaged.
     if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
