@@ -92,6 +92,18 @@ const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
 /** See `NodeCall` for `features`. */
 type Call<Result> = (node: Remote<NodeCalls>, key: string, features: readonly string[], via: Via) => Promise<Result>
 
+/** Tells each attempt whether an earlier one may have reached its node. Unlike `#retry`, it does not count a failed search for the leader. */
+function trackingDoubt<Result>(
+  attempt: (node: Remote<NodeCalls>, features: readonly string[], isInDoubt: boolean) => Promise<Result>,
+): Call<Result> {
+  let isInDoubt = false
+  return (node, _key, features) =>
+    attempt(node, features, isInDoubt).catch((error) => {
+      isInDoubt ||= systemErrorCode(error) !== 'NOT_CONNECTED'
+      throw error
+    })
+}
+
 /** The data that a thread needs to create a `ClusterDestination`. */
 export interface DestinationData {
   /** The client addresses of some of the nodes. */
@@ -429,8 +441,7 @@ export class ClusterDestination implements Destination, ClusterCalls {
     const kind =
       change.pause !== undefined ? 'pause or resumption' : change.cursors[0]?.offset === null ? 'deletion' : 'reset'
     const what = `the ${kind} of group ${change.group}`
-    let isInDoubt = false
-    const attempt: Call<void> = async (coordinator, _key, features) => {
+    const attempt = trackingDoubt(async (coordinator, features, isInDoubt) => {
       try {
         if (await coordinator.changeGroup(change)) return
       } catch (cause) {
@@ -438,25 +449,20 @@ export class ClusterDestination implements Destination, ClusterCalls {
         if (isInDoubt && (code === 'GROUP_ACTIVE' || code === 'UNKNOWN_MESSAGE')) throw refusedInDoubt(what, cause)
         if (change.pause !== undefined && code === 'INVALID_ARGUMENT' && !features.includes('paused-groups'))
           throw tooOldError('the group coordinator is too old for this', cause)
-        isInDoubt ||= code !== 'NOT_CONNECTED'
         throw cause
       }
       throw new WalrusError('NOT_CONNECTED', 'the group coordinator is not ready; retry')
-    }
+    })
     // Allow extra time, because a new coordinator first waits for the previous coordinator's members to reconnect.
     await this.#callLeader(CURSORS, attempt, { what, isChange: true, timeoutMs: SESSION_TIMEOUT_MS + this.timeoutMs })
   }
 
   async askMembers(request: GroupQuestion): Promise<GroupAnswer> {
-    let isInDoubt = false
-    const attempt: Call<GroupAnswer> = async (coordinator) => {
-      const answer = await coordinator.askMembers(request).catch((error) => {
-        isInDoubt ||= systemErrorCode(error) !== 'NOT_CONNECTED'
-        throw error
-      })
+    const attempt = trackingDoubt(async (coordinator, _features, isInDoubt) => {
+      const answer = await coordinator.askMembers(request)
       if (answer === null) throw new WalrusError('NOT_CONNECTED', 'the group coordinator is not ready; retry')
       return isInDoubt ? afterDoubt(answer) : answer
-    }
+    })
     const options = {
       what: `a call to the members of group ${request.group}`,
       isChange: request.question.kind !== 'list',
@@ -495,9 +501,8 @@ export class ClusterDestination implements Destination, ClusterCalls {
   async transact(request: TransactionRequest): Promise<TransactionReply> {
     const what = 'the transaction'
     const remedy = 'check whether its records were appended before you repeat it'
-    let isInDoubt = false
     const sinceMs = this.#machine.nowMs()
-    const attempt: Call<TransactionReply> = async (coordinator, _key, features) => {
+    const attempt = trackingDoubt(async (coordinator, features, isInDoubt) => {
       // The coordinator might not recognize a later attempt as a duplicate. Either clock alone could underestimate the time.
       const ageMs = Math.max(this.#machine.dateMs() - request.dateMs, this.#machine.nowMs() - sinceMs)
       if (ageMs > TRANSACTION_REPEAT_MS_MAX) throw repeatedTooLong(remedy)
@@ -509,11 +514,10 @@ export class ClusterDestination implements Destination, ClusterCalls {
         const isUnreadable = request.batches.length > LISTED_BATCHES_MAX && !features.includes('copied-transactions')
         const isTooOld = code === 'UNKNOWN_MESSAGE' || (code === 'INVALID_ARGUMENT' && isUnreadable)
         if (isInDoubt && (code === 'RESOURCE_EXHAUSTED' || isTooOld)) throw refusedInDoubt(what, cause)
-        isInDoubt ||= code !== 'NOT_CONNECTED'
         if (code === 'ASK_TIMEOUT') await this.#paceRepeat(request)
         throw cause
       }
-    }
+    })
     if (this.#leaders.get(CURSORS) === undefined)
       await this.#callAny({ what }, (node) => node.openTopic(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST))
     return this.#callLeader(CURSORS, attempt, { what, isChange: true, remedy }, true)
