@@ -19,4 +19,11 @@ overrides:
   light-my-request: 6.6.0
   "@types/node": 20.19.43
 
+# Both libraries are bundled, so users get the patched code. A patch that no longer applies fails the install, and so the build.
+patchedDependencies:
+  # Keeps a byte order mark at the start of a long string, exports `setExtractor`, and makes the types of its subpaths resolve.
+  msgpackr@2.1.3: patches/msgpackr.patch
+  # Skips properties that an application has added to `Object.prototype`.
+  zod@4.6.7: patches/zod.patch
+
 saveExact: true

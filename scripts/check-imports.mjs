@@ -11,7 +11,7 @@ const TABLE = 'scripts/import-rules.mjs'
 const OUTSIDE = "is outside the package's sources; import a package by its name"
 const SOURCE_FILE = /^packages\/([^/]+)\/src\/(.+)$/
 const RELATIVE_MODULE = /^\.\.?\/.*\.[cm]?js$/
-const PACKAGE_ENTRY = /^(@|plugin:)/
+const PACKAGE_ENTRY = /^@/
 const OUR_PACKAGE = /^@walrus-log\/([^/]+)/
 
 /** The text of each source file, by its path from the root. @param {string} root */
@@ -45,8 +45,7 @@ export function importProblems(rules, sources) {
     }
     for (const { kind, specifier, line } of importsOf(file, text)) {
       let reason
-      if (kind === 'plugin') reason = whyNotPlugin(sources, row, specifier)
-      else if (kind === 'path') reason = targetOf(path, specifier).startsWith('../') && OUTSIDE
+      if (kind === 'path') reason = targetOf(path, specifier).startsWith('../') && OUTSIDE
       else if (specifier.startsWith('.')) reason = whyNotFile(rows, row, path, specifier)
       else reason = whyNotModule(packages, name, row, specifier)
       if (reason) problems.push(`${file}:${line}: '${specifier}' ${reason}`)
@@ -57,13 +56,6 @@ export function importProblems(rules, sources) {
 
 /** @param {string} path @param {string} specifier */
 const targetOf = (path, specifier) => posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.ts')
-
-/** @param {Record<string, string>} sources @param {Row} row @param {string} specifier */
-function whyNotPlugin(sources, row, specifier) {
-  const [name, ...module] = specifier.replace(/\.js$/, '.ts').split('/')
-  if (!row.allowed.includes(`plugin:${name}`)) return `is a plugin that this file's row in ${TABLE} does not list`
-  return `packages/${name}/src/${module.join('/')}` in sources ? undefined : 'has no source'
-}
 
 /** @param {Map<string, Row>} rows @param {Row} row @param {string} path @param {string} specifier */
 function whyNotFile(rows, row, path, specifier) {
@@ -128,7 +120,7 @@ function expand(text) {
 }
 
 /**
- * Static, type-only and dynamic imports, re-exports, calls of `findPlugin`, and other strings that are relative paths of modules. A computed
+ * Static, type-only and dynamic imports, re-exports, and other strings that are relative paths of modules. A computed
  * specifier is left out.
  * @param {string} file
  * @param {string} text
@@ -139,7 +131,7 @@ function importsOf(file, text) {
   // By position, because the visitor meets an import's specifier again as a string.
   /** @type {Map<number, { kind: string, specifier: string, line: number }>} */
   const imports = new Map()
-  /** @param {'import' | 'plugin' | 'path'} kind @param {string} specifier @param {number} at */
+  /** @param {'import' | 'path'} kind @param {string} specifier @param {number} at */
   const note = (kind, specifier, at) => {
     if (!imports.has(at)) imports.set(at, { kind, specifier, line: text.slice(0, at).split('\n').length })
   }
@@ -155,10 +147,6 @@ function importsOf(file, text) {
     TSImportType: add,
     ExportAllDeclaration: add,
     ExportNamedDeclaration: add,
-    CallExpression({ callee, arguments: args, start }) {
-      if (callee.type !== 'Identifier' || callee.name !== 'findPlugin') return
-      note('plugin', args.map((arg) => (arg.type === 'Literal' ? arg.value : '?')).join('/'), start)
-    },
     Literal({ value, start }) {
       if (typeof value === 'string' && RELATIVE_MODULE.test(value)) note('path', value, start)
     },

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
 import { refuse } from './options.mjs'
-import { build, commandFile, install, packageFolders, readJson, root, runNode } from './prepare.mjs'
+import { commandFile, install, packageFolders, prepare, readJson, root, runNode } from './prepare.mjs'
 
 /** @param {string[]} commandArguments */
 const biome = (...commandArguments) => runNode(commandFile('@biomejs/biome', 'biome'), commandArguments)
@@ -39,7 +39,7 @@ const checks = {
   format: (paths) => biome('check', '--write', '--linter-enabled=false', ...paths),
   'format:check': (paths) => biome('check', '--linter-enabled=false', ...paths),
   types: async () => {
-    await build()
+    await prepare({ withTypes: true })
     const tsc = commandFile('typescript', 'tsc')
     const published = ['-p', 'packages/actors/test/published-types']
     const oldest = join(root, 'packages/actors/node_modules/typescript-5.4/bin/tsc')
@@ -51,11 +51,11 @@ const checks = {
   },
   // Checks the mutants, the files that each package.json refers to, and the report of the public API.
   rules: async () => {
-    await build()
+    await prepare({ withTypes: true })
     return Math.max(await checkMutants(), await publint(), (await apiReport()).checkApiReport())
   },
   api: async () => {
-    await build()
+    await prepare({ withTypes: true })
     return (await apiReport()).writeApiReport()
   },
 }

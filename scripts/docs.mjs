@@ -33,6 +33,6 @@ const { values } = readOptions('Builds the manual and the API reference as a sit
 })
 if (Number(values.port) > 65535) refuse(`--port must be at most 65535; got ${values.port}`)
 
-await prepare()
+await prepare({ withTypes: true })
 await installTools()
 process.exit(await runNode(join(site, 'main.mjs'), values.check ? [] : [values.port]))

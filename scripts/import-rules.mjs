@@ -3,7 +3,7 @@
 // Packages and rows are in dependency order, lowest first, and nothing imports a row below its own. A row names folders of `src`
 // (`.` is `src` itself), or some files that belong to another layer than the rest of their folder. Its value lists the other folders
 // that it may import: `a/**` is `a` with its subfolders, `**` is every folder, and `@name` is a package. Every row may import `@core`.
-// `plugin:name` lets a row load a module of a higher package with `findPlugin`. No other path may lead out of a package.
+// No path may lead out of a package. A layer reaches an implementation above it only through packages/actors/src/runtime/entries.ts.
 
 /** @type {import('./check-imports.mjs').ImportRules} */
 export const IMPORT_RULES = {
@@ -52,7 +52,7 @@ export const IMPORT_RULES = {
     'log/host': 'runtime/** log/{common,client}',
     'log/host/stats': 'runtime/** log/{common,lanes,pool,write,client}',
     'log/host/attach': 'runtime/** log/{common,pool,client,host}',
-    'log/host/store': 'runtime/** log/{common,client,groups/coordinator} plugin:store',
+    'log/host/store': 'runtime/** log/{common,client,groups/coordinator}',
     'log/host/services':
       'runtime/** log/{common,values,lanes,pool,client,forward,append,transaction,groups/coordinator,schedule,queue/service,raw,host/attach}',
     'log/host/writable':
@@ -60,7 +60,7 @@ export const IMPORT_RULES = {
     'log/host/read-only':
       'runtime/** log/{common,pool,client,groups/coordinator,schedule,queue/service,host} log/host/{stats,services}',
     'log/host/remote':
-      'runtime/** log/{common,lanes,pool,write,client,forward,direct,maintenance,groups/coordinator,host} log/host/{stats,attach,store} plugin:cluster',
+      'runtime/** log/{common,lanes,pool,write,client,forward,direct,maintenance,groups/coordinator,host} log/host/{stats,attach,store}',
     'log/host/hosting.ts': 'runtime/** log/{common,lanes,pool,write,client,host/**}',
     'log/raw': 'runtime/** log/{common,values,lanes,pool,client,direct,append,read,groups/coordinator,host/**}',
     'log log/queue/job-queue.ts': 'runtime/** log/**',
@@ -75,7 +75,7 @@ export const IMPORT_RULES = {
     'entities entities/{routing,storage}': 'runtime/** log/** system/** journal subscription entities/**',
     'walrus/{open-options,walrus-handle,walrus}.ts': 'runtime/** log/** system/** subscription entities/**',
     walrus: 'runtime/** log/** system/** journal subscription entities/**',
-    'walrus/{entry,system-thread}.ts': 'runtime/** system/**',
+    'walrus/system-thread.ts': 'runtime/** system/**',
     views: 'runtime/** log/common system/**',
     testkit: 'runtime/** log/** system/** entities/** walrus',
     'index.ts': '**',
@@ -148,7 +148,7 @@ export const IMPORT_RULES = {
     client:
       '@actors @ingest . security metadata replication/** net/** groups backup node node/{membership,security} node/{api,tier}',
     shared: '@actors relay groups net/wire client',
-    '{ingest,index}.ts': '@actors @ingest client',
+    'index.ts': '@actors @ingest client',
   },
   console: {
     '.': '',
@@ -166,5 +166,8 @@ export const IMPORT_RULES = {
     'records admin files cluster': '@actors @ingest @store @kafka @cluster @console . output options log text-protocol',
     'on-call': '@actors @console . output options log admin',
     '{command-line,main}.ts': '@actors **',
+  },
+  entry: {
+    '.': '@actors @kafka @cluster @console',
   },
 }

@@ -7,8 +7,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { assemble } from './build/assemble.mjs'
-import { BUNDLE_FOLDER, bundle, CORE_BUNDLE } from './build/bundle.mjs'
+import { changedMs, filesIn, removeStaleOutput, transpile } from './build/transpile.mjs'
 import { EXIT_INTERRUPTED, runChild } from './child.mjs'
 import { npmCommand } from './npm.mjs'
 
@@ -113,28 +112,6 @@ export async function install() {
   writeFileSync(stampFile, stamp)
 }
 
-/** The compiler's record of the files that it has emitted. */
-const BUILD_INFO = '.tsbuildinfo'
-
-// Tests and workers load dist, so the output of a renamed or deleted source must be removed. The compiler trusts its build info, so it
-// re-emits a missing file only if the build info is deleted too.
-export function removeStaleOutput(folders = packageFolders()) {
-  for (const folder of folders) {
-    const dist = join(folder, 'dist')
-    if (!existsSync(dist)) continue
-    for (const entry of readdirSync(join(folder, 'src'), { recursive: true, encoding: 'utf8' })) {
-      const isLost = entry.endsWith('.ts') && !existsSync(join(dist, entry.replace(/ts$/, 'js')))
-      if (isLost) rmSync(join(dist, BUILD_INFO), { force: true })
-    }
-    for (const entry of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
-      // Skip the bundles: they have no source files of their own, and bundle.mjs removes the stale ones.
-      if (dirname(entry) === BUNDLE_FOLDER || CORE_BUNDLE.test(entry)) continue
-      const source = entry.replace(/(\.d\.ts|(\.bundle)?\.js)(\.map)?$/, '')
-      if (source !== entry && !existsSync(join(folder, 'src', `${source}.ts`))) rmSync(join(dist, entry))
-    }
-  }
-}
-
 /**
  * Lets only one process build at a time; the others wait, and then find nothing to do. The kernel releases the lock when the process exits
  * or the returned descriptor is closed. `core/storage/file-lock.ts` explains why the addon is loaded by path.
@@ -155,23 +132,72 @@ async function lockBuild() {
   }
 }
 
-export async function build() {
-  const lock = await lockBuild()
-  removeStaleOutput()
-  const status = await runNode(commandFile('typescript', 'tsc'), ['-b'], {
-    isQuiet: true,
-    interruptMessage: NOTHING_WAS_RUN,
-  })
-  if (status !== 0) {
-    process.stderr.write('The build failed; nothing was run\n')
-    process.exit(status)
-  }
-  await bundle(root)
-  assemble(root)
-  closeSync(lock)
+/** @param {string[]} commandArguments */
+async function tsc(commandArguments) {
+  const options = { isQuiet: true, interruptMessage: NOTHING_WAS_RUN }
+  const status = await runNode(commandFile('typescript', 'tsc'), commandArguments, options)
+  if (status === 0) return
+  process.stderr.write('The build failed; nothing was run\n')
+  process.exit(status)
 }
 
-export async function prepare() {
+/** Identifies the state of all that `dist` is built from. */
+function sourcesStamp() {
+  const packages = packageFolders().filter((folder) => dirname(folder) === join(root, 'packages'))
+  const folders = [
+    ...packages.map((folder) => join(folder, 'src')),
+    ...['packages/console/page', 'scripts/build'].map((folder) => join(root, folder)),
+  ]
+  const files = [
+    ...folders
+      .flatMap((folder) => filesIn(folder).map((file) => join(folder, file)))
+      .filter((file) => /\.(tsx?|mjs|css)$/.test(file)),
+    ...['package.json', 'tsconfig.base.json', 'packages/entry/index.cjs', 'packages/entry/tsconfig.published.json'].map(
+      (file) => join(root, file),
+    ),
+    stampFile,
+  ]
+  return createHash('sha256')
+    .update(files.map((file) => `${file} ${changedMs(file)}`).join())
+    .digest('hex')
+}
+
+/**
+ * Runs a step, unless it has made `output` from these sources already.
+ *
+ * @param {string} output a file in `dist`
+ * @param {string} stamp
+ * @param {() => Promise<void>} step
+ */
+async function unlessCurrent(output, stamp, step) {
+  const record = join(cacheDirectory, `built-${output}`)
+  if (existsSync(join(root, 'dist', output)) && existsSync(record) && readFileSync(record, 'utf8') === stamp) return
+  rmSync(record, { force: true })
+  await step()
+  writeFileSync(record, stamp)
+}
+
+/**
+ * Installs, and builds the JavaScript. Types take ten times as long, so they are checked and rolled up only on request.
+ *
+ * @param {{ withTypes?: boolean }} [options]
+ */
+export async function prepare({ withTypes = false } = {}) {
   await install()
-  await build()
+  const lock = await lockBuild()
+  try {
+    const stamp = sourcesStamp()
+    const settingsMs = Math.max(changedMs(stampFile), changedMs(join(root, 'tsconfig.base.json')))
+    for (const folder of packageFolders()) {
+      removeStaleOutput(folder)
+      await transpile(folder, settingsMs, tsc)
+    }
+    // The tools of these steps are available only after the install.
+    await unlessCurrent('index.js', stamp, async () => (await import('./build/bundle.mjs')).bundle(root))
+    if (!withTypes) return
+    await tsc(['-b'])
+    await unlessCurrent('index.d.cts', stamp, async () => (await import('./build/declarations.mjs')).rollUp(root, tsc))
+  } finally {
+    closeSync(lock)
+  }
 }

@@ -9,7 +9,7 @@ import { shareS3Server } from './tools/s3-server.mjs'
  */
 export default async function setup(project) {
   await prepare()
-  project.onTestsRerun(prepare)
+  project.onTestsRerun(() => prepare())
   // If this variable is set, Node 20 reads all certificates at startup, which triples the startup time. No test needs them.
   delete process.env['NODE_EXTRA_CA_CERTS']
   // No test may use the user's AWS credentials, or request any from a cloud metadata service.

@@ -1,4 +1,4 @@
-import { type OpenOptions, type Topic, Walrus } from '@walrus-log/actors'
+import { type OpenOptions, type Topic, Walrus } from 'walrus-log'
 import type { Settings } from './settings.js'
 import { makeValues } from './values.js'
 

@@ -5,11 +5,11 @@ import { createRequire } from 'node:module'
 import { connect } from 'node:net'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { Walrus } from '@walrus-log/actors'
-import { Cluster } from '@walrus-log/cluster'
+import type { Walrus } from 'walrus-log'
+import { Cluster } from 'walrus-log'
 
-const manifest = createRequire(import.meta.url).resolve('@walrus-log/command/package.json')
-export const COMMAND = join(dirname(manifest), 'dist/main.js')
+const manifest = createRequire(import.meta.url).resolve('walrus-log/package.json')
+export const COMMAND = join(dirname(manifest), 'dist/command/main.js')
 
 export interface ServedNode {
   process: ChildProcess

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { Walrus } from '@walrus-log/actors'
 import { encodeBatch, type FileSystem, NodeFileSystem, type OpenFile, PartitionLog } from '@walrus-log/core'
+import { Walrus } from 'walrus-log'
 import { ForwardingFile } from './forwarding-file.js'
 
 /** A value this large fills a segment. Its zeros become holes in the file. */

@@ -1,4 +1,4 @@
-import { type ActorRef, ActorSystem, defineActor } from '@walrus-log/actors'
+import { type ActorRef, ActorSystem, defineActor } from 'walrus-log'
 import type { Driver, NodeActor } from './node.actor.js'
 import { shareOf, type Way } from './way.js'
 import { WORKLOADS } from './workloads.js'

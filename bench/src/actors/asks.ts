@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { ActorSystem } from '@walrus-log/actors'
 import { Piscina } from 'piscina'
+import { ActorSystem } from 'walrus-log'
 import { median } from '../figure.js'
 import { startEchoThread } from './echo-thread.js'
 import { POOL_TASK } from './piscina-way.js'

@@ -1,6 +1,6 @@
 import { MessageChannel } from 'node:worker_threads'
-import { ActorSystem, defineActor } from '@walrus-log/actors'
 import { Piscina } from 'piscina'
+import { ActorSystem, defineActor } from 'walrus-log'
 import { expose, nodeEndpoint, wrap } from './comlink.js'
 import type { Rates } from './interleaved.js'
 import { POOL_TASK } from './piscina-way.js'

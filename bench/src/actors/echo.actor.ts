@@ -1,4 +1,4 @@
-import { defineActor } from '@walrus-log/actors'
+import { defineActor } from 'walrus-log'
 
 interface Echo {
   echo(value: number): number

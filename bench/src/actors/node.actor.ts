@@ -1,4 +1,4 @@
-import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { type ActorRef, defineActor } from 'walrus-log'
 import { type Node, type Post, WORKLOADS, type WorkloadName } from './workloads.js'
 
 export interface Driver {

@@ -1,4 +1,4 @@
-import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { type ActorRef, defineActor } from 'walrus-log'
 
 interface Counter {
   add(by: number): void

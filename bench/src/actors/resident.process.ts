@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { ActorSystem } from '@walrus-log/actors'
+import { ActorSystem } from 'walrus-log'
 
 /** Input to this process, which measures the cost of many actors, many ports or nothing. Run it with `--expose-gc`. */
 export interface ResidentRequest {

@@ -1,4 +1,4 @@
-import { type ActorDefinition, type ActorRef, defineActor } from '@walrus-log/actors'
+import { type ActorDefinition, type ActorRef, defineActor } from 'walrus-log'
 
 export interface Sum {
   done(sum: number): void

@@ -1,4 +1,4 @@
-import { ActorSystem, defineActor } from '@walrus-log/actors'
+import { ActorSystem, defineActor } from 'walrus-log'
 import type { SkynetArgs, Sum } from './skynet.actor.js'
 
 const TREE = new URL('./skynet.actor.js', import.meta.url)

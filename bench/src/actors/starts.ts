@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import { ActorSystem } from '@walrus-log/actors'
 import { Piscina } from 'piscina'
+import { ActorSystem } from 'walrus-log'
 import { median } from '../figure.js'
 import { startEchoThread } from './echo-thread.js'
 import { POOL_TASK } from './piscina-way.js'

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Topic } from '@walrus-log/actors'
+import type { Topic } from 'walrus-log'
 import { atLeast, type Figure, figureOf } from '../figure.js'
 import { withFreshLog } from '../fresh-log.js'
 import { runAlternatingRounds } from '../rounds.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus } from 'walrus-log'
 import { keyOf, openCustomers, PATIENT } from '../entities/customers.js'
 import { atLeast, type Figure, figureOf } from '../figure.js'
 import { withCluster } from '../nodes.js'

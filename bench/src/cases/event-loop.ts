@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Durability, WalrusHandle } from '@walrus-log/actors'
+import type { Durability, WalrusHandle } from 'walrus-log'
 import { atMost, type Figure, figureOf, median } from '../figure.js'
 import { checkContent, withFreshLog } from '../fresh-log.js'
 import { type Member, runRounds } from '../rounds.js'

@@ -1,4 +1,4 @@
-import type { Durability } from '@walrus-log/actors'
+import type { Durability } from 'walrus-log'
 import { checkContent, withFreshLog } from '../fresh-log.js'
 import type { Member } from '../rounds.js'
 import type { Settings } from '../settings.js'

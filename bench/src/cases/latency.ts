@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Topic, Walrus } from '@walrus-log/actors'
+import type { Topic, Walrus } from 'walrus-log'
 import { atMost, type Figure, figureOf, median } from '../figure.js'
 import { checkContent, withFreshLog } from '../fresh-log.js'
 import { type Settings, scaled } from '../settings.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Topic, Walrus } from '@walrus-log/actors'
+import type { Topic, Walrus } from 'walrus-log'
 import { type Figure, figureOf } from '../figure.js'
 import { type ServedCluster, withCluster } from '../nodes.js'
 import { usageOf } from '../peers/run/processes.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus } from 'walrus-log'
 import { atMost, type Figure, figureOf } from '../figure.js'
 import { threadUsageSince } from '../machine.js'
 import { type ServedCluster, withCluster } from '../nodes.js'

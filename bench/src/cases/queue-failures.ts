@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type JobQueue, Walrus, type WorkOptions } from '@walrus-log/actors'
+import { type JobQueue, Walrus, type WorkOptions } from 'walrus-log'
 import { atMost, figureOf } from '../figure.js'
 import { scaled } from '../settings.js'
 import type { Case } from './case.js'

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Topic, Walrus } from '@walrus-log/actors'
+import { type Topic, Walrus } from 'walrus-log'
 import { filesBelow } from '../disk.js'
 import { type Figure, figureOf, median } from '../figure.js'
 import { withFreshLog } from '../fresh-log.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus } from 'walrus-log'
 import { filesBelow } from '../disk.js'
 import { type Figure, figureOf } from '../figure.js'
 import { withFreshLog } from '../fresh-log.js'

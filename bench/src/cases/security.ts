@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus } from 'walrus-log'
 import { atLeast, type Figure, figureOf } from '../figure.js'
 import { threadUsageSince } from '../machine.js'
 import { COMMAND, type ServedCluster, withCluster } from '../nodes.js'

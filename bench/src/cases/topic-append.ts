@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Walrus } from '@walrus-log/actors'
+import type { Walrus } from 'walrus-log'
 import { atLeast, type Figure, figureOf } from '../figure.js'
 import { checkCount, withFreshLog } from '../fresh-log.js'
 import { withCluster } from '../nodes.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { atLeast, type Figure, figureOf } from '../figure.js'
 import { checkCount } from '../fresh-log.js'
 import { withCluster } from '../nodes.js'

@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 export interface Customer {
   pay(cents: number): number

@@ -1,4 +1,4 @@
-import type { Entities, EntitiesOptions, Walrus } from '@walrus-log/actors'
+import type { Entities, EntitiesOptions, Walrus } from 'walrus-log'
 import type { Customer } from './customer.actor.js'
 
 export const TOPIC = 'customers'

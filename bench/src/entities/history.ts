@@ -1,4 +1,4 @@
-import { partitionOfKey, Walrus } from '@walrus-log/actors'
+import { partitionOfKey, Walrus } from 'walrus-log'
 import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
 /**

@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 import type { Customer } from './customer.actor.js'
 
 const MONTH_MS = 30 * 24 * 3_600_000

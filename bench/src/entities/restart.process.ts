@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { callsPerSecond, keyOf, openCustomers, PATIENT } from './customers.js'
 
 /** Input to this process, which measures the cost of opening the customer entities, then waits to be killed. Run it with `--expose-gc`. */

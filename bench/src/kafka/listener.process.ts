@@ -1,7 +1,7 @@
 // A minimal application with a log and a listener. It prints the port, and exits when standard input closes.
 
 // Use the published package, whose bundles load faster than the workspace's modules.
-const { Walrus, listenKafka }: typeof import('@walrus-log/actors') & typeof import('@walrus-log/kafka') = await import(
+const { Walrus, listenKafka }: typeof import('walrus-log') = await import(
   new URL('../../../dist/index.js', import.meta.url).href
 )
 

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import type * as Entry from '@walrus-log/actors'
+import type * as Entry from 'walrus-log'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
 import { JOBS_AT_ONCE, JOBS_KEPT, type Job, PROCESSES, type Queue, type QueuePlace, resultOf } from './queue.js'
 

@@ -1,8 +1,7 @@
 // The queues of the cases `jobs` and `queue`, each set up for its highest rate in one process. Each acknowledges a job only once it is synced.
 
 import { randomUUID } from 'node:crypto'
-import { Walrus } from '@walrus-log/actors'
-import { Cluster } from '@walrus-log/cluster'
+import { Cluster, Walrus } from 'walrus-log'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
 import { JOBS_AT_ONCE, JOBS_KEPT, type Job, type QueuePlace, resultOf } from './queue.js'
 

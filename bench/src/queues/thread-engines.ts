@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type * as Entry from '@walrus-log/actors'
+import type * as Entry from 'walrus-log'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
 import handler, { type Task, timeCalls } from '../workers/compute.js'
 import { JOBS_KEPT, type QueuePlace } from './queue.js'

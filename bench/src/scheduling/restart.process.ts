@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 /** Input to this process, which measures the cost of opening a log with scheduled records, then waits to be killed. Needs `--expose-gc`. */
 export interface RestartRequest {

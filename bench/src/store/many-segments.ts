@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { Walrus } from '@walrus-log/actors'
 import { encodeBatch, NodeFileSystem, type OpenFile, PartitionLog, SEGMENT_BYTES_MIN } from '@walrus-log/core'
+import { Walrus } from 'walrus-log'
 import type { FaultProxy, Place } from './server.js'
 
 const TOPIC = 'segments'

@@ -1,7 +1,7 @@
 // Runs one transfer, and prints the result (`Transferred`). Each transfer has its own process, so that its peak memory can be measured.
 
 import { open } from 'node:fs/promises'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { filesBelow } from '../disk.js'
 import { produce } from '../workers/produce.js'
 import { type Place, plainClient } from './server.js'

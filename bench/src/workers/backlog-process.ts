@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { answerSteps } from './steps.js'
 
 const TENANTS = 1000

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 import { median } from '../figure.js'
 import { makeValues } from '../values.js'
 

@@ -1,6 +1,6 @@
 // The handler of the case `job-threads`. It imports nothing, so that a thread's start is the queue's own cost.
 
-import type { WorkContext } from '@walrus-log/actors'
+import type { WorkContext } from 'walrus-log'
 
 /** A job either computes or saves. */
 export type Task = { steps: number } | { saves: number }

@@ -1,4 +1,4 @@
-import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 import { makeValues } from '../values.js'
 import { bareAppendLatencies } from './bare.js'
 import { alternate, type LatencyBlocks, type LatencySamples } from './latency.js'

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8'
-import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 import { makeValues } from '../values.js'
 
 export interface HeapOfSends {

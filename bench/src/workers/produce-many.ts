@@ -1,4 +1,4 @@
-import { type Producer, type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Producer, type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 import { makeValues } from '../values.js'
 
 export interface ProduceToMany {

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync } from 'node:fs'
-import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 
 export interface RandomReads {
   handle: WalrusHandle

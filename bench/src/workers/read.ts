@@ -1,4 +1,4 @@
-import { type Topic, Walrus, type WalrusHandle } from '@walrus-log/actors'
+import { type Topic, Walrus, type WalrusHandle } from 'walrus-log'
 
 export interface Read {
   topic: string

@@ -1,4 +1,4 @@
-import type { ScanMap } from '@walrus-log/actors'
+import type { ScanMap } from 'walrus-log'
 
 /** Touches every record, like the `read` case. */
 const map: ScanMap<Uint8Array, number> = (batches) => {

@@ -1,6 +1,6 @@
 // A process that opens a log, plain or shared, and runs the measurements that its parent asks for.
 
-import { type Topic, Walrus } from '@walrus-log/actors'
+import { type Topic, Walrus } from 'walrus-log'
 import { makeValues } from '../values.js'
 import { closedLoop } from './closed-loop.js'
 import { answerSteps } from './steps.js'

@@ -3,6 +3,7 @@ import net from 'node:net'
 import { availableParallelism, cpus } from 'node:os'
 import { ActorSystem, type ActorSystemOptions, type StoreOptions } from '@walrus-log/actors'
 import type { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
+import { entryUrl, importEntry } from '@walrus-log/actors/internal/runtime/entries.js'
 import { threadFlags } from '@walrus-log/actors/internal/runtime/threads/thread-flags.js'
 import {
   type AnswerMessage,
@@ -78,7 +79,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
   ])
   const settings = storeSettings(store)
   const pool = new Piscina({
-    filename: new URL('./node/tier/tier.worker.js', import.meta.url).href,
+    filename: entryUrl('node-tier').href,
     workerData: settings,
     minThreads: 1,
     maxThreads: 1,
@@ -109,7 +110,7 @@ const MAINTENANCE_IDLE_MS = 10_000
 
 async function startMaintenanceThreads(): Promise<MaintenanceThreads> {
   const { Piscina } = await import('piscina')
-  const filename = new URL('./replication/maintenance/maintenance.worker.js', import.meta.url).href
+  const filename = entryUrl('node-maintenance').href
   const pool = new Piscina({
     filename,
     minThreads: 0,
@@ -150,7 +151,7 @@ export const thisMachine: NodeMachine = {
   startActors: (options) => ActorSystem.startInternal(options),
   startMaintenanceThreads,
   startTier,
-  loadKafka: () => import(new URL('./node/kafka/listener.js', import.meta.url).href),
+  loadKafka: () => importEntry('node-kafka'),
   loadQueues: () => import('@walrus-log/actors/internal/log/queue/service/queue-services.js'),
   busyMs: () => performance.eventLoopUtilization().active,
   idleMs,

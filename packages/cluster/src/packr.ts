@@ -1,2 +1,3 @@
-// The build bundles msgpackr into this module (scripts/build/bundle.mjs), as it does for the actors package.
-export { Packr } from 'msgpackr/pack'
+// msgpackr has one list of extensions for each copy of its code. Bytes from a socket must not reach those that the actors register, so the
+// cluster uses another of msgpackr's builds. That build also never compiles code from what it decodes.
+export { Packr } from 'msgpackr/index-no-eval'

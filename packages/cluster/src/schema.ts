@@ -1,5 +1,4 @@
-// The parts of zod that the option and message checks use. The build bundles them into this module (scripts/build/bundle.mjs), because
-// loading the published library would cost a command 100 ms.
+// The parts of zod that this package uses. Only these are bundled.
 export {
   array,
   boolean,

@@ -63,7 +63,7 @@ it("an unchanged application connects with a token from its environment, and get
   const token = await save('billing.token', 'billing --consume orders* --group billing*')
   expect(fs.readFileSync(file('billing.token'), 'utf8')).toMatch(/^wtk1\.billing\.\S+\n$/)
   const application = `
-    import { Cluster } from ${JSON.stringify(new URL('../../cluster/dist/index.js', import.meta.url))}
+    import { Cluster } from ${JSON.stringify(new URL('../../../dist/index.js', import.meta.url))}
     const walrus = await Cluster.connect([${JSON.stringify(address)}])
     const orders = await walrus.topic('orders-eu')
     const consumer = orders.consumer('billing-1')

@@ -1,5 +1,4 @@
-// The parts of zod that check options and requests. The build bundles them into this module (scripts/build/bundle.mjs), because the whole
-// library is slow to load.
+// The parts of zod that this package uses. Only these are bundled.
 export {
   array,
   boolean,

@@ -49,7 +49,6 @@ export { CompressedFile } from './compression/compressed-file.js'
 export { decompressZstd } from './compression/zstd.js'
 export { CallDeadlines } from './cursor/call-deadlines.js'
 export {
-  BLOCKED_MS_MIN,
   BLOCKED_TIMEOUT_MS_MIN,
   type Blockage,
   ConsumerGroup,
@@ -80,8 +79,6 @@ export {
 export { CursorRounds } from './cursor/cursor-rounds.js'
 export {
   COMMIT_BYTES_MAX,
-  CURSOR_TOPIC,
-  CURSOR_TOPIC_REQUEST,
   commitsMax,
   cursorBatches,
   firstOffsetAfterTrim,
@@ -316,6 +313,7 @@ export {
   type LocalRetention,
   SEGMENT_MS_MAX,
 } from './log/topics/cleanup-config.js'
+export { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST } from './log/topics/cursor-topic.js'
 export * from './log/topics/features.js'
 export { openKnownPartitions, requireKnownPartitions } from './log/topics/known-partitions.js'
 export {

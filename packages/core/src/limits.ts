@@ -69,6 +69,9 @@ export const PARTITIONS_MAX = 4096
 export const REPLICAS_MAX = 9
 export const NAME_LENGTH_MAX = 200
 
+/** A thread counts as blocked after this long. It is checked at the same interval. */
+export const BLOCKED_MS_MIN = 1000
+
 assert(
   RECORD_BYTES_MAX + RECORD_HEADER_BYTES + BATCH_HEADER_BYTES + 8 <= Math.min(BATCH_BYTES_MAX, CLUSTER_BATCH_BYTES_MAX),
   'the largest record fits a batch of its own',

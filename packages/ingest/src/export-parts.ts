@@ -1,17 +1,9 @@
 // Definitions shared by the export writer and the export parser. The format is specified in docs/reference/export.md.
 
-// biome-ignore lint/suspicious/noTsIgnore: the bundle has no types, and a first build has no bundle yet.
-// @ts-ignore
-import * as bundled from '@walrus-log/actors/internal/bundle/record-parts.js'
-import type * as RecordParts from '@walrus-log/actors/internal/log/record-parts.js'
+import { REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
 import type { Codec } from '@walrus-log/core'
 
-// Use the bundle. In a git checkout, a direct import would load a second copy of the codecs and producers into every thread.
-const recordParts = bundled as typeof RecordParts
-export const packValue: typeof RecordParts.packValue = recordParts.packValue
-export const unpackValue: typeof RecordParts.unpackValue = recordParts.unpackValue
-export const QUEUE_HEADER: string = recordParts.QUEUE_HEADER
-export const REDRIVEN_HEADER: string = recordParts.REDRIVEN_HEADER
+export { packValue, QUEUE_HEADER, REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
 
 /** The field that identifies an export. Its value is the topic's codec. */
 export const EXPORT_FIELD = 'walrusExport'

@@ -1,7 +1,7 @@
 // The driver for a Walrus cluster (see `orders.ts`). It runs all clients in one process; its arguments are the node addresses.
 import { createInterface } from 'node:readline'
-import type { Producer } from '@walrus-log/actors'
-import { Cluster } from '@walrus-log/cluster'
+import type { Producer } from 'walrus-log'
+import { Cluster } from 'walrus-log'
 import type { Answer, Order } from './orders.js'
 
 const VALUE_BYTES = 1024

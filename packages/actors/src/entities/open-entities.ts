@@ -1,6 +1,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { isError, isUrlObject, unlessAborted, type WalrusError } from '@walrus-log/core'
 import { signalOf } from '../log/common/giving-up.js'
+import { entryUrl } from '../runtime/entries.js'
 import { canLoadHere, loadModule } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { sourceOf } from '../runtime/threads/typescript-tools.js'
@@ -20,7 +21,7 @@ import type { EntityChange } from './storage/stored-entities.js'
 type Walrus = ContextParts['walrus']
 type RunnerRef = ActorRef<RunnerProtocol>
 
-const RUNNER = new URL('./runner.actor.js', import.meta.url)
+const RUNNER = entryUrl('entity-runner')
 
 /** Runners restart indefinitely, because one key that crashes the thread must not stop all other keys. */
 const supervision = { restartsMax: Number.POSITIVE_INFINITY, pauseMsMax: 1_000 }

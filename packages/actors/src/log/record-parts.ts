@@ -1,4 +1,4 @@
-// Exports for code outside this package that interprets stored records. This is an entry point of the bundle, but not public API.
+// Exports for code outside this package that interprets stored records. They are not public API.
 
 export { QUEUE_HEADER } from './common/queue.js'
 export { REDRIVEN_HEADER } from './read/batch.js'

@@ -1,14 +1,13 @@
 import { closeSync, existsSync, openSync } from 'node:fs'
 import { systemErrorCode, WalrusError, withCode } from '@walrus-log/core'
+import { entryUrl } from './entries.js'
 
 /** Defined only in a webpack bundle. Webpack gives a module the URL of its source file, so checking for nearby files would be misleading. */
 declare const __webpack_require__: unknown
 
 function hasOwnFiles(): boolean {
   try {
-    return (
-      typeof __webpack_require__ === 'undefined' && existsSync(new URL('../walrus/system-thread.js', import.meta.url))
-    )
+    return typeof __webpack_require__ === 'undefined' && existsSync(entryUrl('actor-thread'))
   } catch {
     // A CommonJS bundle has no `import.meta.url`.
     return false

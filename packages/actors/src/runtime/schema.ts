@@ -1,5 +1,4 @@
-// The parts of zod that option checks need. The build inlines them into this module (scripts/build/bundle.mjs), because every thread of a
-// log loads it, and the whole of zod is much larger.
+// The parts of zod that option checks need. Every thread of a log loads them, so they come from the smaller `zod/mini`.
 
 import { types } from 'node:util'
 import { custom, int, maximum, minimum, type output, pipe, strictObject, transform, type ZodMiniType } from 'zod/mini'

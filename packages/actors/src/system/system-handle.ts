@@ -14,7 +14,7 @@ export interface ActorSystemHandle {
   /**
    * The memory that all threads of the system share.
    *
-   * @internal @released
+   * @released
    */
   buffers: ActorBuffers
   /** Whether the system has a listener for actor events. */

@@ -3,7 +3,9 @@ import { FailureWarnings, PoolGauges } from '@walrus-log/core'
 import type { InspectedLog } from '../log/common/stats.js'
 import { notifyUser } from '../runtime/async-context.js'
 import { withinDeadline } from '../runtime/deadline.js'
-import { acceptPorts, newPortName, type PortOffer } from '../runtime/threads/offered-ports.js'
+import { entryUrl } from '../runtime/entries.js'
+import { acceptPorts, type PortOffer } from '../runtime/threads/offered-ports.js'
+import { newPortName } from '../runtime/threads/port-name.js'
 import type { ThreadCode } from '../runtime/threads/thread-flags.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { performance } from '../runtime/timers.js'
@@ -34,7 +36,7 @@ const INSPECT_LATE_MS = 200
 /** The minimum time that threads without actors get to exit cleanly. */
 const THREAD_END_MS = 1_000
 
-const THREAD_ENTRY = new URL('../walrus/system-thread.js', import.meta.url)
+const THREAD_ENTRY = entryUrl('actor-thread')
 
 const warnOfPool = (words: string): void => emitWarning({ words, code: 'WALRUS_POOL' })
 

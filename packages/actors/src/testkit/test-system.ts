@@ -119,7 +119,7 @@ export class TestSystem {
     return this.#nowMs
   }
 
-  /** @internal @released */
+  /** @released */
   kernel(thread = 0): Kernel {
     const found = this.#threads.get(thread)
     if (found !== undefined) return found.kernel
@@ -194,7 +194,7 @@ export class TestSystem {
   /**
    * Runs everything that is due at `nowMs`. For tests that use `dueMs` to move the clocks of several systems together.
    *
-   * @internal @released
+   * @released
    */
   async runAt(nowMs: number): Promise<void> {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
@@ -204,7 +204,7 @@ export class TestSystem {
   /**
    * When the system next has work to do, if there is no outside input.
    *
-   * @internal @released
+   * @released
    */
   get dueMs(): number {
     return this.#nextDueMs()
@@ -271,14 +271,14 @@ export class TestSystem {
   /**
    * Makes a thread hang, or lets it continue.
    *
-   * @internal @released
+   * @released
    */
   pauseThread(thread: number, isPaused: boolean): void {
     const found = this.#threads.get(thread)
     if (found !== undefined) found.isPaused = isPaused
   }
 
-  /** @internal @released */
+  /** @released */
   hasThread(thread: number): boolean {
     return this.#threads.has(thread)
   }
@@ -291,7 +291,7 @@ export class TestSystem {
   /**
    * Like `close`, but the caller advances the clock.
    *
-   * @internal @released
+   * @released
    */
   async stopAll(): Promise<void> {
     for (const thread of [...this.#threads.values()].reverse()) await thread.kernel.stopAll()

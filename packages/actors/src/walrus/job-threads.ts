@@ -2,6 +2,7 @@ import { backoffMs, isError, systemErrorCode, type Timer, unlessAborted, WalrusE
 import { ownBytes } from '../log/common/job-bounds.js'
 import { abortedError, type HandlerThreads, type JobRun, type ThreadsSpec } from '../log/queue/job-run.js'
 import { withinDeadline } from '../runtime/deadline.js'
+import { entryUrl } from '../runtime/entries.js'
 import { spawnFailed } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { after, performance } from '../runtime/timers.js'
@@ -13,7 +14,7 @@ import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import type { Answer, JobRunner, RunnerArgs, WorkerInbox } from './job-messages.js'
 
-const RUNNER = new URL('./job.actor.js', import.meta.url)
+const RUNNER = entryUrl('job-runner')
 /** How long an aborted handler has to return, and then how long its thread has to end. */
 const GRACE_MS = 1000
 const IDLE_MS = 10_000

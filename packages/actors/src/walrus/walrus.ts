@@ -1,5 +1,5 @@
 import type { BackupReport, TopicInfo } from '@walrus-log/core'
-import { assert, WalrusError } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
 import type { Entities, EntitySubscribeOptions } from '../entities/routing/entity-ref.js'
 import type { StoredEntities } from '../entities/storage/stored-entity.js'
@@ -15,6 +15,7 @@ import type { ScanOptions } from '../log/read/scan.js'
 import type { Topic } from '../log/topic.js'
 import type { Transaction } from '../log/transaction/transaction-options.js'
 import type { CodecValues } from '../log/values/codec.js'
+import { importEntry } from '../runtime/entries.js'
 import { loadPart } from '../runtime/load-part.js'
 import type { Subscription } from '../subscription/subscription.js'
 import type { SubscribeOptions } from '../subscription/subscription-options.js'
@@ -32,18 +33,11 @@ interface Implementation {
   attach(handle: WalrusHandle): Promise<Walrus>
 }
 
-let importOpenWalrus: (() => Promise<{ OpenWalrus: Implementation }>) | undefined
-
-export function implementWalrus(load: typeof importOpenWalrus): void {
-  importOpenWalrus = load
-}
-
 /** Loads the implementation. `before` is called first, once the package's files are known to exist. */
 const loadOpenWalrus = (before?: () => void) =>
   loadPart(() => {
-    assert(importOpenWalrus !== undefined, 'import Walrus from entry.js')
     before?.()
-    return importOpenWalrus()
+    return importEntry<{ OpenWalrus: Implementation }>('open-walrus')
   })
 
 interface NamedCodec<Name> {
@@ -315,14 +309,14 @@ export abstract class Walrus {
   /**
    * Releases the resources of an attached thread that ends without `close`. Records in flight are left as they are.
    *
-   * @internal @released
+   * @released
    */
   abstract leave(): void
 
   /**
    * Waits for the outcome of this thread's pending records, and keeps the process alive until then.
    *
-   * @internal @released
+   * @released
    */
   abstract settle(): void
 }

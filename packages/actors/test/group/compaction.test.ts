@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { GroupService } from '#actors/log/groups/coordinator/group-service.js'
-import { Walrus as OwnModules } from '#actors/walrus/entry.js'
+import { Walrus as OwnModules } from '#actors/walrus/walrus.js'
 import { openLog, sendAll, temporaryDirectory } from '../log/fixture.js'
 
 const GROUPS = 40

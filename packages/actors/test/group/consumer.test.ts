@@ -5,7 +5,7 @@ import { CursorTable } from '@walrus-log/core'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Consumer, type ConsumerOptions, type Topic, Walrus, type WalrusEvent } from '#actors/index.js'
 import { CursorWriter } from '#actors/log/groups/cursor-writer.js'
-import { Walrus as OwnModules } from '#actors/walrus/entry.js'
+import { Walrus as OwnModules } from '#actors/walrus/walrus.js'
 import { errorOf, expectRefusal, openInlineLog, openLog, temporaryDirectory } from '../log/fixture.js'
 import { newName, suiteLog } from '../suite-log.js'
 

@@ -92,7 +92,7 @@ test('after kills during edits, each letter is delivered once', async () => {
   const first = await openInlineLog(directory)
   await failed(values, first, 'jobs')
   await first.close()
-  const program = `const { Walrus } = await import(${JSON.stringify(new URL('../../dist/bundle/index.js', import.meta.url))})
+  const program = `const { Walrus } = await import(${JSON.stringify(new URL('../../../../dist/index.js', import.meta.url))})
     const letters = await (await Walrus.open(process.argv[1])).topic('jobs.dead')
     for (const { record: { offset, value } } of (await letters.deadLetters({ limit: 30 })).letters) {
       await letters.redrive({ offset, value: -value })
@@ -150,7 +150,7 @@ test.each<[string, Omit<TopicFault, 'action'>, unknown[]]>([
   await failed(['a', 'b'], first, 'jobs')
   await first.close()
   // A log's first transaction has additional writes, so the fault begins after an edit of the other letter.
-  const program = `const { Walrus } = await import(${JSON.stringify(new URL('../../dist/bundle/index.js', import.meta.url))})
+  const program = `const { Walrus } = await import(${JSON.stringify(new URL('../../../../dist/index.js', import.meta.url))})
     const letters = await (await Walrus.open(process.argv[1], ${JSON.stringify(FAULTY)})).topic('jobs.dead')
     await letters.redrive({ offset: 1, value: 'B' })
     await new Promise((resolve) => process.once('message', resolve).send('edited'))

@@ -7,7 +7,7 @@ import { GroupService } from '#actors/log/groups/coordinator/group-service.js'
 import { partitionSignalOf } from '#actors/log/groups/each/call-signals.js'
 import type { Deliver } from '#actors/log/groups/each/each-options.js'
 import type { Topic } from '#actors/log/topic.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { expectRefusal, untilPasses } from '../log/fixture.js'
 import { newName } from '../suite-log.js'
 

@@ -1,7 +1,7 @@
 // A consumer in a thread of its own, whose handler blocks that thread until `cell` is set, and then never returns.
 
 import { parentPort, workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const { handle, cell } = workerData
 const topic = await (await Walrus.attach(handle)).topic('jobs')

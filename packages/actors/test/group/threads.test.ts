@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { type ConsumerOptions, type Topic, type TopicOptions, Walrus } from '#actors/index.js'
 import { GroupLinks } from '#actors/log/groups/coordinator/group-links.js'
 import type { GroupService } from '#actors/log/groups/coordinator/group-service.js'
-import { Walrus as OwnModules } from '#actors/walrus/entry.js'
+import { Walrus as OwnModules } from '#actors/walrus/walrus.js'
 import { errorOf, expectRefusal, openLog, randomOf, TestThread } from '../log/fixture.js'
 import { newName, suiteLog } from '../suite-log.js'
 

@@ -1,4 +1,4 @@
-import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { type ActorRef, defineActor } from 'walrus-log'
 
 export interface Tally {
   add(n: number): void

@@ -74,7 +74,7 @@ test('a backup into the copy of an earlier backup syncs the segments that it kee
   const backUpTo = (target: string) =>
     backup({
       ...{ directory, target, verify: false, partial: false },
-      ...{ fileSystem: undefined, task: undefined, clusterModule: undefined },
+      ...{ fileSystem: undefined, task: undefined },
       progress: new MessageChannel().port1,
       stop: new SharedArrayBuffer(4),
     })

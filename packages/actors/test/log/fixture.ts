@@ -27,7 +27,7 @@ export function temporaryDirectory(): string {
 
 /**
  * Opens a log that is closed when the test ends. Durability defaults to `os`, so that tests do not wait for syncs. A test that inspects or
- * spies on internals must pass the unbundled `#actors/walrus/entry.js` as `entry`, because the package's bundle has its own copies of
+ * spies on internals must pass the unbundled `#actors/walrus/walrus.js` as `entry`, because the package's bundle has its own copies of
  * those modules.
  */
 export async function openLog(

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { laneUses } from '#actors/log/lanes/lane-table.js'
 import { replaceTimers } from '#actors/runtime/timers.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { expectRefusal, openLog, readAll, readValues, temporaryDirectory } from './fixture.js'
 
 const MIB = 2 ** 20

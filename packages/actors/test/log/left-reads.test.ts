@@ -4,7 +4,7 @@ import type { LogRecord, ReadOptions, Topic } from '#actors/index.js'
 import { WindowStore } from '#actors/log/pool/window-store.js'
 import { PoolSource } from '#actors/log/read/file-sources.js'
 import { SharedWaits } from '#actors/runtime/lanes/shared-waits.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { openInlineLog, readAll } from './fixture.js'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -9,7 +9,7 @@ import { claimLaneSlot, releaseLaneSlot } from '#actors/runtime/lanes/lane-slots
 import { PARTITIONS_OPEN_MAX } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { performance } from '#actors/runtime/timers.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { expectRefusal, openLog, readValues } from './fixture.js'
 
 const LANE_BYTES = 16 << 20

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RawPartition } from '#actors/log/raw/raw-partition.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { expectRefusal, openLog, temporaryDirectory } from '../log/fixture.js'
 
 const MIB = 1024 * 1024

@@ -2,9 +2,10 @@ import { once } from 'node:events'
 import { threadId, Worker } from 'node:worker_threads'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ActorSystem, Walrus } from '#actors/index.js'
-import { acceptPorts, newPortName } from '#actors/runtime/threads/offered-ports.js'
+import { acceptPorts } from '#actors/runtime/threads/offered-ports.js'
+import { newPortName } from '#actors/runtime/threads/port-name.js'
 import { ActorSystem as OtherSystem } from '#actors/system/actor-system.js'
-import { Walrus as OtherWalrus } from '#actors/walrus/entry.js'
+import { Walrus as OtherWalrus } from '#actors/walrus/walrus.js'
 import { openLog, TestThread } from '../log/fixture.js'
 
 // If two dependencies each include a copy of this package, both copies run in the same threads. In these tests, the two copies are the

@@ -45,7 +45,7 @@ describe('a remote object', () => {
 
   test("still accepts proxies and throws this package's errors after another copy of the package is loaded", async () => {
     // This copy is like an installed package: it has its own core, but shares comlink.
-    const copy = await import(new URL('../../../../dist/actors/bundle/index.js', import.meta.url).href)
+    const copy = await import(new URL('../../dist/index.js', import.meta.url).href)
     expect(copy.WalrusError).not.toBe(WalrusError)
     const { remote } = await calculator()
     const seen: number[] = []

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import { defineActor } from '@walrus-log/actors'
+import { defineActor } from 'walrus-log'
 
 /** Sets up an SDK that exports spans to the file named by `args`, but only when it is flushed. */
 export default defineActor(({ args }) => {

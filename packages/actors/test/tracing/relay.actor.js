@@ -1,6 +1,6 @@
-import { defineActor } from '@walrus-log/actors'
+import { defineActor } from 'walrus-log'
 
-/** @typedef {import('@walrus-log/actors').ActorRef<{ note(...args: unknown[]): unknown }>} Noter */
+/** @typedef {import('walrus-log').ActorRef<{ note(...args: unknown[]): unknown }>} Noter */
 
 /** Runs in a thread without an SDK. */
 export default defineActor(({ walrus }) => ({

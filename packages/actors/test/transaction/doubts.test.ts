@@ -5,7 +5,7 @@ import type { TopicPlace } from '#actors/log/client/place.js'
 import type { TransactionRequest } from '#actors/log/common/transactions.js'
 import { Host } from '#actors/log/host/writable/host.js'
 import { TransformOutput } from '#actors/log/transaction/transform-output.js'
-import { Walrus } from '#actors/walrus/entry.js'
+import { Walrus } from '#actors/walrus/walrus.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
 import { codeOf, deferred } from './support.js'
 

@@ -1,5 +1,5 @@
 import { workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 // Resets one group to a timestamp, deletes another, and exits.
 const walrus = await Walrus.attach(workerData)

@@ -25,6 +25,7 @@ import {
   type TransactionReply,
   type TransactionRequest,
 } from '@walrus-log/actors/internal/log/common/transactions.js'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import {
   afterDoubt,
   type Blockage,
@@ -194,7 +195,7 @@ export class ClusterDestination implements Destination, ClusterCalls {
   }
 
   async backupTask(): Promise<{ module: string; data: unknown }> {
-    return { module: new URL('./backup-task.js', import.meta.url).href, data: this.data }
+    return { module: entryUrl('cluster-backup').href, data: this.data }
   }
 
   /** Calls the partition's leader, retrying across failovers until the timeout. Set `isLoad` if the reply carries records. */

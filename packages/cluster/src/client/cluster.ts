@@ -1,4 +1,5 @@
 import { ActorSystem, defineActor, inTraceOf, Walrus } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { FailureWarnings, isWalrusError, unlessAborted } from '@walrus-log/core'
 import { isWildcard, nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
@@ -21,37 +22,13 @@ export interface JoinedCluster extends Walrus {
   }
 }
 
-/** Entry points to a cluster: a group of nodes that replicate the same topics. */
+/** The implementation of the public `Cluster`, which index.ts declares and documents. */
 export const Cluster = {
-  /**
-   * Connects to a cluster, and resolves to its log, which has the same API as a local one. `addresses` are the client addresses
-   * (`HOST:PORT`) of one or more nodes; the rest are discovered.
-   *
-   * Rejects with `NOT_CONNECTED` if no node answers within `timeoutMs`, and with `NO_QUORUM` if too few do. A secured cluster needs a
-   * token: without a valid one this rejects at once, with `UNAUTHENTICATED` or `UNTRUSTED_NODE`. An invalid address or option is
-   * `INVALID_ARGUMENT`.
-   *
-   * @example
-   * ```js
-   * await using walrus = await Cluster.connect(['10.0.0.1:8080', '10.0.0.2:8080'])
-   * const orders = await walrus.topic('orders', { codec: 'json' })
-   * ```
-   */
   async connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Walrus> {
     const filled = fillConnectOptions(options, process.env)
     return connect(seedsOf(addresses), filled)
   },
 
-  /**
-   * Starts a node in this process, and resolves to the cluster's log once the node serves clients. Waits for the other nodes until `signal`
-   * aborts. The node keeps the process alive until `close`. Rejects with `INVALID_ARGUMENT` for an invalid option, and with the signal's
-   * reason if aborted.
-   *
-   * @example
-   * ```js
-   * await using walrus = await Cluster.join({ nodeId: 2, raftHost: '10.0.0.2', join: ['10.0.0.1:6000'] })
-   * ```
-   */
   async join(options: JoinOptions = {}): Promise<JoinedCluster> {
     const { connect: connecting, settings, onLog = warnings(settings.nodeId) } = fillJoinOptions(options, process.env)
     connecting.signal?.throwIfAborted()
@@ -67,7 +44,7 @@ export const Cluster = {
         defineActor<NodeListener>(() => ({ log: onLog, allowsPlain })),
         { supervision: RESUME },
       )
-      const node = await system.spawn<typeof import('./node.actor.js')>(new URL('./node.actor.js', import.meta.url), {
+      const node = await system.spawn<typeof import('./node.actor.js')>(entryUrl('node'), {
         args: { settings, listener },
         supervision: RESUME,
       })
@@ -113,7 +90,7 @@ async function connect(
   plainAllowed?: Int32Array,
 ): Promise<Walrus> {
   signal?.throwIfAborted()
-  const module = new URL('./destination.js', import.meta.url).href
+  const module = entryUrl('cluster-destination').href
   const data: DestinationData = { seeds, timeoutMs, identity: new ClusterIdentity().memory, credentials, plainAllowed }
   const walrus = await Walrus.open(undefined, {
     ...options,

@@ -57,7 +57,7 @@ export class RaftStore {
     const log = this.#log
     for (let offset = log.first; offset < log.next; ) {
       const batches = log.read(offset)!
-      for (const value of valuesOf(batches).values) yield packr.unpack(value) as RaftWrite
+      for (const value of valuesOf(batches).values) yield packr.unpack(value!) as RaftWrite
       offset = batches.next
     }
   }

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type ActorRef, ActorSystem, defineActor } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { logFlags, WalrusError } from '@walrus-log/core'
 import { thisMachine } from '../machine.js'
 import type { RefusalNotice } from '../net/access/refusals.js'
@@ -111,10 +112,10 @@ async function openHttp(host: string, port: number, security: NodeSecurity) {
   let thread: ActorRef<HttpThread>
   let name: string
   try {
-    thread = await system.spawn<typeof import('./http/http.actor.js')>(
-      new URL('./http/http.actor.js', import.meta.url),
-      { args: { node: system.spawn(examined, { supervision }), log: system.spawn(log, { supervision }) }, supervision },
-    )
+    thread = await system.spawn<typeof import('./http/http.actor.js')>(entryUrl('node-http'), {
+      args: { node: system.spawn(examined, { supervision }), log: system.spawn(log, { supervision }) },
+      supervision,
+    })
     const patient = thread.ask.with({ timeoutMs: Number.POSITIVE_INFINITY })
     const send = ({ tls, access }: SecurityState) => tls && patient.secure({ tls, access })
     security.addThreads({ secure: stateSender(thisMachine, send) })

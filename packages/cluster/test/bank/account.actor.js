@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 /** @typedef {{ id: string, from: string, to: string, cents: number }} Transfer */
 /** @typedef {{ id: string, cents: number }} Deposit */
@@ -37,7 +37,7 @@ export const changeOf = ({ kind, cents }) => (kind === 'sent' ? -cents : cents)
 /**
  * The account does not check for duplicates: message ids, source offsets and reminders must prevent them.
  *
- * @type {import('@walrus-log/actors').JournaledOptions<Account, State, AccountEvent, { paddingBytes: number, hasHolds: boolean }>}
+ * @type {import('walrus-log').JournaledOptions<Account, State, AccountEvent, { paddingBytes: number, hasHolds: boolean }>}
  */
 const account = {
   initial: ({ paddingBytes }) => ({ events: 0, balance: 0, padding: '.'.repeat(paddingBytes) }),

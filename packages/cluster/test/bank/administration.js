@@ -1,7 +1,7 @@
 // Administration of the running bank: adding partitions and resetting groups.
 
 /** @typedef {import('./bank.js').Teller} Teller */
-/** @typedef {import('@walrus-log/actors').Topic<any>} Topic */
+/** @typedef {import('walrus-log').Topic<any>} Topic */
 
 /** The maximum number of partitions added to a topic. */
 const ADDED_MAX = 2

@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 /**
  * @typedef {object} Auditor
@@ -11,7 +11,7 @@ import { defineJournaledActor } from '@walrus-log/actors'
 /**
  * Counts each receipt once. Its subscription delivers at least once, so it remembers each partition's next offset.
  *
- * @type {import('@walrus-log/actors').JournaledOptions<Auditor, State, Counted, undefined>}
+ * @type {import('walrus-log').JournaledOptions<Auditor, State, Counted, undefined>}
  */
 const auditor = {
   initial: { next: {}, receipts: 0, cents: 0 },

@@ -20,7 +20,7 @@ import { declareStatements, placeHolds, placeOrders } from './due-work.js'
 import { chargeFees, openFeeTopics } from './fees.js'
 import { leaveNotes, readAccounts } from './notes.js'
 
-/** @typedef {import('@walrus-log/actors').Walrus} Walrus */
+/** @typedef {import('walrus-log').Walrus} Walrus */
 /** @typedef {import('./account.actor.js').Account} Account */
 /** @typedef {import('./auditor.actor.js').Auditor} Auditor */
 /** @typedef {import('./account.actor.js').Transfer} Transfer */
@@ -39,7 +39,7 @@ import { leaveNotes, readAccounts } from './notes.js'
  * @property {number} [administers] the fraction of a teller's steps at which its application adds a partition or resets a group
  * @property {number} [segmentEntries] for `activity` and `positions`; default 16
  * @property {number} [paddingBytes] in each account's state
- * @property {Omit<import('@walrus-log/actors').EntitiesOptions, 'topic' | 'args'>} [entities] with `threads`, the accounts run on shared threads
+ * @property {Omit<import('walrus-log').EntitiesOptions, 'topic' | 'args'>} [entities] with `threads`, the accounts run on shared threads
  */
 /**
  * An acknowledgement that an application received from the cluster. The oracle checks the log against it.
@@ -78,8 +78,8 @@ import { leaveNotes, readAccounts } from './notes.js'
  * @property {(count: number) => number} below returns a random integer below `count`
  * @property {() => string} account returns a random account name
  * @property {() => string} id returns a new id
- * @property {(key: string, id?: string) => ReturnType<import('@walrus-log/actors').EntityRef<Account>['ask']['with']>} ask
- * @property {(key: string) => import('@walrus-log/actors').EntityRef<Account>['tell']} tell
+ * @property {(key: string, id?: string) => ReturnType<import('walrus-log').EntityRef<Account>['ask']['with']>} ask
+ * @property {(key: string) => import('walrus-log').EntityRef<Account>['tell']} tell
  * @property {<Result>(call: () => Promise<Result>) => Promise<Result>} retry repeats the call during an outage
  * @property {(call: () => Promise<unknown>) => Promise<void>} attempt abandons the call during an outage
  * @property {(acknowledgement: Acknowledgement) => void} acknowledge
@@ -129,7 +129,7 @@ export async function openTopics(
  * Few accounts stay active, so most messages activate one.
  *
  * @param {Walrus} walrus @param {BankOptions} bank
- * @returns {Promise<import('@walrus-log/actors').Entities<Account>>}
+ * @returns {Promise<import('walrus-log').Entities<Account>>}
  */
 function openAccounts(walrus, { partitions, segmentBytes, copies, paddingBytes = 0, dueMsMax, entities }) {
   const defaults = { partitions, segmentBytes, copies, awakeMax: 2, replayMax: 50 }
@@ -157,7 +157,7 @@ export class Application {
   #consumers = []
   /** @type {Awaited<ReturnType<typeof openAccounts>> | undefined} */
   #accounts
-  /** @type {import('@walrus-log/actors').ActorRef<Auditor> | undefined} */
+  /** @type {import('walrus-log').ActorRef<Auditor> | undefined} */
   #auditor
 
   /** @param {Walrus} walrus @param {BankOptions} bank @param {ApplicationOptions} options */
@@ -266,7 +266,7 @@ export class Application {
   /**
    * Resolves to a function that stops the subscription.
    *
-   * @param {() => Promise<import('@walrus-log/actors').Subscription<unknown>>} subscribe
+   * @param {() => Promise<import('walrus-log').Subscription<unknown>>} subscribe
    */
   async #subscribe(subscribe) {
     const subscription = await this.#retry(subscribe)
@@ -312,17 +312,17 @@ export class Application {
   }
 
   /**
-   * @param {import('@walrus-log/actors').Topic<AccountEvent>} events
-   * @param {import('@walrus-log/actors').Topic<AccountEvent>} dead
-   * @param {import('@walrus-log/actors').Producer<Transfer>} receipts
+   * @param {import('walrus-log').Topic<AccountEvent>} events
+   * @param {import('walrus-log').Topic<AccountEvent>} dead
+   * @param {import('walrus-log').Producer<Transfer>} receipts
    */
   #writeReceipts(events, dead, receipts) {
-    /** @param {import('@walrus-log/actors').LogRecord<AccountEvent>} record */
+    /** @param {import('walrus-log').LogRecord<AccountEvent>} record */
     const transferOf = ({ key, value }) => {
       const { id, to, cents } = /** @type {Required<AccountEvent>} */ (value)
       return { id, from: Buffer.from(key ?? []).toString(), to, cents }
     }
-    /** @type {import('@walrus-log/actors').RetryPause} */
+    /** @type {import('walrus-log').RetryPause} */
     const retryMs = (attempt, error) => {
       if (error instanceof PrinterError) return attempt < 2 ? RETRY_MS : undefined
       const isCrash = /** @type {{ code?: string }} */ (error).code === 'HANDLER_CRASHED'
@@ -330,7 +330,7 @@ export class Application {
       return RETRY_MS
     }
     const clearing = events.consumer('clearing', { checkpoint: { every: 4 } })
-    /** @type {import('@walrus-log/actors').Deliver<AccountEvent>} */
+    /** @type {import('walrus-log').Deliver<AccountEvent>} */
     const clear = async (record, { attempt }) => {
       if (record.value?.kind !== 'sent') return
       const transfer = transferOf(record)
@@ -341,7 +341,7 @@ export class Application {
     }
     this.#watch(clearing, clearing.each(clear, { parallel: 8, retryMs, deadLetters: 'accounts.dead' }))
     const late = dead.consumer('late-receipts')
-    /** @type {import('@walrus-log/actors').Deliver<AccountEvent>} */
+    /** @type {import('walrus-log').Deliver<AccountEvent>} */
     const print = (record) => receipts.append(transferOf(record), { key: transferOf(record).id })
     this.#watch(late, late.each(print, { retryMs }))
   }
@@ -377,7 +377,7 @@ export class Application {
     }
   }
 
-  /** An unanswered deposit is not retried. @param {import('@walrus-log/actors').Producer<object>} producer */
+  /** An unanswered deposit is not retried. @param {import('walrus-log').Producer<object>} producer */
   async #deposit(producer) {
     while (await this.#next()) {
       const id = this.#id()
@@ -394,7 +394,7 @@ export class Application {
   /**
    * Appends 0, 1, 2, … as the seat's named producer, continuing where the seat's previous application stopped.
    *
-   * @param {CountedTopic} name @param {import('@walrus-log/actors').Topic<object>} topic
+   * @param {CountedTopic} name @param {import('walrus-log').Topic<object>} topic
    */
   async #count(name, topic) {
     const { seat, onAcknowledged } = this.#options

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 /** Each account has few hold names, so that a new hold often replaces a pending one. */
 const HOLD_NAMES = 2
 const PERIOD_MS = 2000
-/** The recurring records by id. Both have the period `PERIOD_MS`. @type {Record<string, import('@walrus-log/actors').ScheduleOptions>} */
+/** The recurring records by id. Both have the period `PERIOD_MS`. @type {Record<string, import('walrus-log').ScheduleOptions>} */
 const STATEMENTS = {
   each: { everyMs: PERIOD_MS, missed: 'each' },
   one: { cron: '*/2 * * * * *', timeZone: 'Europe/Berlin' },
@@ -33,10 +33,10 @@ export async function placeHolds(teller, dueMsMax) {
  * Schedules deposits, half of them with ids of their own. Cancels some, and schedules another deposit with the id of others.
  * An unanswered call is not retried, so its outcome is not checked.
  *
- * @param {Teller} teller @param {number} dueMsMax @param {import('@walrus-log/actors').Topic<object>} deposits
+ * @param {Teller} teller @param {number} dueMsMax @param {import('walrus-log').Topic<object>} deposits
  */
 export async function placeOrders(teller, dueMsMax, deposits) {
-  /** @param {import('@walrus-log/actors').ScheduleOptions} options */
+  /** @param {import('walrus-log').ScheduleOptions} options */
   const place = async (options) => {
     const order = { id: teller.id(), cents: 50 + teller.below(50), dueMs: dueTime(teller, dueMsMax) }
     const result = await deposits.schedule(order, { ...options, at: order.dueMs, key: teller.account() })
@@ -60,7 +60,7 @@ export async function placeOrders(teller, dueMsMax, deposits) {
 /**
  * Declares the recurring records at the start, and again from time to time. They are never cancelled.
  *
- * @param {Teller} teller @param {import('@walrus-log/actors').Topic<object>} statements
+ * @param {Teller} teller @param {import('walrus-log').Topic<object>} statements
  */
 export async function declareStatements(teller, statements) {
   do {

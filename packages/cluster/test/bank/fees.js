@@ -15,9 +15,9 @@ export async function openFeeTopics(walrus, { partitions, segmentBytes, copies }
   return { fees, audit }
 }
 
-/** @param {import('@walrus-log/actors').Consumer<Deposit>} consumer @param {Awaited<ReturnType<typeof openFeeTopics>>} topics */
+/** @param {import('walrus-log').Consumer<Deposit>} consumer @param {Awaited<ReturnType<typeof openFeeTopics>>} topics */
 export function chargeFees(consumer, { fees, audit }) {
-  /** @type {import('@walrus-log/actors').Transform<Deposit>} */
+  /** @type {import('walrus-log').Transform<Deposit>} */
   const charge = ({ key, value: { id, cents } }, tx) => {
     tx.append(fees, { id }, { key })
     if (isPoison(cents) || (cents % 5 === 0 && tx.attempt === 1)) throw new Error('no tariff')

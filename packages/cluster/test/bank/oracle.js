@@ -32,12 +32,12 @@ import { checkNotes, checkReads } from './notes.js'
 /**
  * Reads the bank's topics. Effects are read before their causes, so the books of a running bank are consistent too.
  *
- * @param {Pick<import('@walrus-log/actors').Walrus, 'topic' | 'topics'>} walrus
+ * @param {Pick<import('walrus-log').Walrus, 'topic' | 'topics'>} walrus
  * @returns {Promise<Books>}
  */
 export async function readBooks(walrus) {
   const partitions = Object.fromEntries((await walrus.topics()).map(({ name, partitions }) => [name, partitions]))
-  /** @param {string} name @param {(record: import('@walrus-log/actors').LogRecord<any>) => any} contentOf */
+  /** @param {string} name @param {(record: import('walrus-log').LogRecord<any>) => any} contentOf */
   const read = async (name, contentOf = ({ value }) => value) => {
     const records = []
     if (!(name in partitions)) return []

@@ -1,7 +1,7 @@
 // Runs one application of the bank as a child process. Reports acknowledgements to its parent, and exits with 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { Cluster } from '#cluster/index.js'
+import { Cluster } from 'walrus-log'
 import { Application, isOutage } from '../bank/bank.js'
 import { EXIT_CUT_SHORT } from './member.js'
 
@@ -14,7 +14,7 @@ function fail(error) {
   process.exit(1)
 }
 
-/** @returns {Promise<import('@walrus-log/actors').Walrus>} */
+/** @returns {Promise<import('walrus-log').Walrus>} */
 const connect = () =>
   Cluster.connect(addresses, { timeoutMs: 5_000 }).catch((error) => (isOutage(error) ? connect() : fail(error)))
 

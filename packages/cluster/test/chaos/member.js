@@ -24,7 +24,7 @@ const STOP_MS_MAX = 120_000
 /** This timeout only guards against hangs. */
 export const WAIT_MS_MAX = 150_000
 
-export const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
+export const COMMAND = fileURLToPath(new URL('../../../../dist/command/main.js', import.meta.url))
 
 /** @param {string[]} words */
 export const command = (...words) => promisify(execFile)(process.execPath, [COMMAND, ...words])

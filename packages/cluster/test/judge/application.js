@@ -11,12 +11,12 @@ const { addresses, directory, earlier, incarnation, ...own } = JSON.parse(proces
 const build = buildOf(earlier, own.seat, incarnation)
 if (build !== undefined) process.env['JUDGE_BUILD'] = build
 console.error(`life ${own.life} runs ${build ?? 'this build'}`)
-/** @type {typeof import('@walrus-log/actors')} */
-const { Walrus } = await importBuild('@walrus-log/actors')
-/** @type {typeof import('#cluster/index.js')} */
-const { Cluster } = await importBuild('#cluster/index.js')
-/** @type {typeof import('#kafka/index.js')} */
-const { listenKafka } = await importBuild('#kafka/index.js')
+/** @type {typeof import('walrus-log')} */
+const { Walrus } = await importBuild('walrus-log')
+/** @type {typeof import('walrus-log')} */
+const { Cluster } = await importBuild('walrus-log')
+/** @type {typeof import('walrus-log')} */
+const { listenKafka } = await importBuild('walrus-log')
 
 process.on('disconnect', () => process.exit(1))
 const options = { timeoutMs: 20_000 }

@@ -1,7 +1,7 @@
 import { importBuild } from './build.js'
 
-/** @type {typeof import('@walrus-log/actors')} */
-const { defineJournaledActor } = await importBuild('@walrus-log/actors')
+/** @type {typeof import('walrus-log')} */
+const { defineJournaledActor } = await importBuild('walrus-log')
 
 /**
  * A register or a counter.
@@ -13,7 +13,7 @@ const { defineJournaledActor } = await importBuild('@walrus-log/actors')
  * @property {(amount: number) => Promise<number>} add returns the sum
  */
 
-/** @type {import('@walrus-log/actors').JournaledOptions<Cell, { value: number }, { set: number } | { add: number }, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<Cell, { value: number }, { set: number } | { add: number }, undefined>} */
 const cell = {
   initial: { value: 0 },
   apply: ({ value }, event) => ({ value: 'set' in event ? event.set : value + event.add }),

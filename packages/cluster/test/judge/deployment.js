@@ -3,7 +3,7 @@
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { Cluster } from '#cluster/index.js'
+import { Cluster } from 'walrus-log'
 import { COMMAND, command, Member, untilReady, WAIT_MS_MAX } from '../chaos/member.js'
 import { reservePort } from '../support/ports.js'
 import { buildOf } from './build.js'
@@ -27,7 +27,7 @@ export class Deployment {
   #addresses = []
   /** @type {string[]} */
   #brokers = []
-  /** @type {import('@walrus-log/actors').Walrus | undefined} */
+  /** @type {import('walrus-log').Walrus | undefined} */
   #walrus
   #lives = 0
   #isKilled = false

@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { CONCURRENCY, nowUs } from './history.js'
 
-/** @typedef {import('@walrus-log/actors').JobQueue<number, number>} Jobs An input is the id of its `add`, and a result the id of its run. */
+/** @typedef {import('walrus-log').JobQueue<number, number>} Jobs An input is the id of its `add`, and a result the id of its run. */
 
 /** All clients choose among the same two ids for this long. */
 const ID_US = 150_000
@@ -15,7 +15,7 @@ const ENDS = { JOB_CANCELLED: 'cancelled', JOB_FAILED: 'failed', UNKNOWN_JOB: 'm
 /** @param {number} limit */
 const below = (limit) => Math.floor(Math.random() * limit)
 
-/** @param {import('@walrus-log/actors').Walrus} walrus @returns {Promise<Jobs>} */
+/** @param {import('walrus-log').Walrus} walrus @returns {Promise<Jobs>} */
 export const openJobs = (walrus) => walrus.queue('jobs', { concurrency: CONCURRENCY })
 
 /** @param {Jobs} jobs @param {string} key */

@@ -197,7 +197,7 @@ function readCells(cells, calls) {
   )
 }
 
-/** @param {import('@walrus-log/actors').Walrus} walrus */
+/** @param {import('walrus-log').Walrus} walrus */
 async function countInboxCalls(walrus) {
   const { partitions } = await (await walrus.topic('cells.inbox')).stats()
   return partitions.reduce((sum, { next }) => sum + next, 0)

@@ -2,8 +2,8 @@
 
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Walrus } from '@walrus-log/actors'
 import { lockHolder } from '@walrus-log/core'
+import { Walrus } from 'walrus-log'
 import { Member, untilReady, WAIT_MS_MAX } from '../chaos/member.js'
 import { reservePort } from '../support/ports.js'
 

@@ -5,10 +5,10 @@ import kafkajs from 'kafkajs'
 import { KEYS, nowUs, TICK_MS, TOPICS } from './history.js'
 import { startJobs } from './jobs.js'
 
-/** @typedef {import('@walrus-log/actors').Walrus} Walrus */
+/** @typedef {import('walrus-log').Walrus} Walrus */
 /** @typedef {import('./history.js').Entry} Entry */
 /** @typedef {import('./history.js').Write} Write */
-/** @typedef {Record<string, import('@walrus-log/actors').Topic<string>>} Topics */
+/** @typedef {Record<string, import('walrus-log').Topic<string>>} Topics */
 /** @typedef {Awaited<ReturnType<typeof openCells>>} Cells */
 /** @typedef {Map<string, number>} Positions the offset at which a client's next poll of each key begins */
 /**
@@ -76,7 +76,7 @@ export async function openTopics(walrus) {
  *
  * @param {Walrus} walrus
  * @param {number} threads
- * @returns {Promise<import('@walrus-log/actors').Entities<import('./cell.actor.js').Cell>>}
+ * @returns {Promise<import('walrus-log').Entities<import('./cell.actor.js').Cell>>}
  */
 export function openCells(walrus, threads) {
   const options = { topic: 'cells', partitions: 3, idleMs: 200, replayMax: 200, threads }
@@ -238,7 +238,7 @@ export class Workload {
     }
   }
 
-  /** @type {Map<string, import('@walrus-log/actors').Producer<string>>} */
+  /** @type {Map<string, import('walrus-log').Producer<string>>} */
   #producers = new Map()
 
   /** @param {number} id */

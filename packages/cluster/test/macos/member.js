@@ -1,7 +1,7 @@
 // A process of a shared log, with a member of a group and a queue. It runs each job that its parent names, and answers with the result.
 
 import { once } from 'node:events'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const walrus = await Walrus.open(process.argv[2], { shared: true, writerThreadsMax: 1 })
 const orders = await walrus.topic('orders', { codec: 'json' })

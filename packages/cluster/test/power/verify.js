@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 
 // Imported by URL, because the built command has no type declarations.
-const { runCommandLine } = await import(new URL('../../../../dist/command/command-line.js', import.meta.url).href)
+const { runCommandLine } = await import(new URL('../../../command/dist/command-line.js', import.meta.url).href)
 
 /** Requires that `walrus verify` finds nothing. @param {string} directory */
 export async function verify(directory, namespace = 'default') {

@@ -1,5 +1,5 @@
 // The journaled actor whose events and snapshots are in each release's data.
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 /**
  * @typedef {{ cents: number, byDay: Map<number, number> }} State
@@ -7,7 +7,7 @@ import { defineJournaledActor } from '@walrus-log/actors'
  * @typedef {{ deposit(cents: number): number, balance(): number }} Account
  */
 
-/** @type {import('@walrus-log/actors').JournaledOptions<Account, State, Deposited, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<Account, State, Deposited, undefined>} */
 const account = {
   initial: { cents: 0, byDay: new Map() },
   apply: (state, { cents, day }) => ({ cents: state.cents + cents, byDay: new Map(state.byDay).set(day, cents) }),

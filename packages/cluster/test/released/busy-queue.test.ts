@@ -47,7 +47,7 @@ test.runIf(EARLIER !== undefined)(
   { tags: 'deep' },
   async () => {
     const [directory, notesFile] = [temporaryDirectory(), path.join(temporaryDirectory(), 'notes')]
-    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: '@walrus-log/actors' }
+    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: 'walrus-log' }
     let owner = startService(entries.earlier, directory, 'earlier-first', notesFile)
     await owner.gains('newIds', JOBS_BETWEEN)
     for (const how of ['close', 'kill'] as const) {

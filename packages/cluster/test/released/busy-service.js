@@ -5,7 +5,7 @@ import { openSync, writeSync } from 'node:fs'
 /** @typedef {{ kind: 'added' | 'ran', id: string, input: string, isNew?: boolean | undefined }} Note */
 
 const [entry, directory, name, notesFile] = process.argv.slice(2)
-/** @type {typeof import('@walrus-log/actors')} */
+/** @type {typeof import('walrus-log')} */
 const { Walrus } = await import(entry)
 const CALLERS = 16
 
@@ -24,7 +24,7 @@ const walrus = await Walrus.open(directory, {
     if (event.type === 'owner-changed') state.isOwner = event.isThisProcess
   },
 })
-/** @type {import('@walrus-log/actors').JobQueue<string, void>} */
+/** @type {import('walrus-log').JobQueue<string, void>} */
 const queue = await walrus.queue('busy', { keepMax: 500_000 })
 const worker = queue.work(
   (input, { id }) => {

@@ -1,6 +1,6 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
-/** @type {import('@walrus-log/actors').JournaledOptions<{ pay(cents: number): Promise<number>, balance(): number }, { cents: number }, { cents: number }, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<{ pay(cents: number): Promise<number>, balance(): number }, { cents: number }, { cents: number }, undefined>} */
 const customer = {
   initial: { cents: 0 },
   apply: (state, event) => ({ cents: state.cents + event.cents }),

@@ -14,11 +14,11 @@ const TENANTS = ['a', 'b', 'c']
 /**
  * Starts the workers. `round` uses each feature once, checks the outcomes, and resolves to the names of the workers that ran its jobs.
  *
- * @param {import('@walrus-log/actors').Walrus} walrus
+ * @param {import('walrus-log').Walrus} walrus
  * @param {string} name
  */
 export async function startMixedJobs(walrus, name) {
-  /** @type {import('@walrus-log/actors').JobQueue<Input, Output>} */
+  /** @type {import('walrus-log').JobQueue<Input, Output>} */
   const work = await walrus.queue('work', { concurrencyPerTenant: 1 })
   const hanging = await walrus.queue('hanging')
   const parked = await walrus.queue(`${name}.parked`)
@@ -36,14 +36,14 @@ export async function startMixedJobs(walrus, name) {
     hanging.work(() => new Promise(() => {}), { timeoutMs: DELAY_MS }),
   ]
 
-  /** @param {string} id @param {Input} input @param {import('@walrus-log/actors').JobOptions} [options] */
+  /** @param {string} id @param {Input} input @param {import('walrus-log').JobOptions} [options] */
   async function add(id, input, options) {
     // In a failover, `isNew` may be unknown.
     assert.notEqual((await work.add(input, { id, ...options })).isNew, false, id)
     assert.notEqual((await work.add({ kind: 'plain', value: 'duplicate' }, { id })).isNew, true, id)
   }
 
-  /** @param {string} id @param {Input} input @param {import('@walrus-log/actors').JobOptions} options */
+  /** @param {string} id @param {Input} input @param {import('walrus-log').JobOptions} options */
   async function run(id, input, options) {
     const earliestAt = Date.now() + (options.afterMs ?? 0)
     await add(id, input, options)
@@ -110,7 +110,7 @@ export async function startMixedJobs(walrus, name) {
 /**
  * Checks that no finished job was lost or revived.
  *
- * @param {import('@walrus-log/actors').Walrus} walrus
+ * @param {import('walrus-log').Walrus} walrus
  * @param {number} rounds of all applications together
  */
 export async function expectMixedJobs(walrus, rounds) {

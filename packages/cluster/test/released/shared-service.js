@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { startMixedJobs } from './mixed-jobs.js'
 
 const [entry, directory, name] = process.argv.slice(2)
-/** @type {typeof import('@walrus-log/actors')} */
+/** @type {typeof import('walrus-log')} */
 const { Walrus, defineJournaledActor } = await import(entry)
 const KEYS = 8
 /** Leaves the other work most of the machine. */
@@ -28,7 +28,7 @@ const [orders, invoices, debits, credits, due] = await Promise.all(
     walrus.topic(topic, { codec: 'json', partitions: 2 }),
   ),
 )
-/** @type {import('@walrus-log/actors').JournaledOptions<{ add(): Promise<number> }, number, number, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<{ add(): Promise<number> }, number, number, undefined>} */
 const counter = {
   initial: 0,
   apply: (count, added) => count + added,

@@ -98,7 +98,7 @@ test.runIf(EARLIER !== undefined)(
   'processes of the last release and of this build share a log through deploys and rollbacks, with either as the owner',
   async () => {
     const directory = temporaryDirectory()
-    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: '@walrus-log/actors' }
+    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: 'walrus-log' }
     const mailed = new Set<string>()
     const written: string[] = []
     let jobRounds = 0

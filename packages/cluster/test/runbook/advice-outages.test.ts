@@ -85,7 +85,7 @@ describe('one node with a store', () => {
       const log = await Walrus.open('disk1', { namespace: 'node-1', readOnly: true })
       console.log(await log.backup('refused').catch(String))
       await log.close()`
-    const actors = new URL('../../../actors/dist/index.js', import.meta.url).href
+    const actors = new URL('../../../../dist/index.js', import.meta.url).href
     const words = ['--input-type=module', '--eval', program, actors]
     const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: site.directory })
     expect(stdout).toContain('are in an object store')

@@ -1,11 +1,10 @@
 // Runs the workload in a separate process, which a test can kill or freeze. Each message from the test calls a method of `Workload`, and
 // the reply carries the result.
 
-import { Walrus } from '@walrus-log/actors'
-import { Cluster } from '#cluster/index.js'
+import { Cluster, Walrus } from 'walrus-log'
 import { PATIENCE_MS, Workload } from './workload.js'
 
-/** @typedef {{ addresses: string[] } | { dir: string, options: import('@walrus-log/actors').OpenOptions }} Target */
+/** @typedef {{ addresses: string[] } | { dir: string, options: import('walrus-log').OpenOptions }} Target */
 
 /** @param {{ type: string, error?: unknown }} event */
 function onEvent({ type, error }) {

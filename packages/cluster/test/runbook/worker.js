@@ -1,7 +1,7 @@
 // A worker process of the shared log in the directory that its argument names. A job whose input is 'crash' kills it, unless it is `fixed`.
 // One whose input is 'hang' never ends.
 
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const [directory, version] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))

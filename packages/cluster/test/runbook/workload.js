@@ -8,7 +8,7 @@
 
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 /**
  * @typedef {object} Ledger
@@ -91,7 +91,7 @@ export class Workload {
   /** @type {ReturnType<typeof startActors> | undefined} */
   #actors
 
-  /** @param {import('@walrus-log/actors').Walrus} walrus */
+  /** @param {import('walrus-log').Walrus} walrus */
   constructor(walrus) {
     this.#walrus = walrus
   }
@@ -279,7 +279,7 @@ export class Workload {
     return this.#actors
   }
 
-  /** @param {string} name @returns {Promise<import('@walrus-log/actors').Topic<string>>} */
+  /** @param {string} name @returns {Promise<import('walrus-log').Topic<string>>} */
   #topic(name) {
     return this.#walrus.topic(name, { create: false })
   }
@@ -291,7 +291,7 @@ export class Workload {
   }
 }
 
-/** @param {import('@walrus-log/actors').Walrus} walrus */
+/** @param {import('walrus-log').Walrus} walrus */
 async function startActors(walrus) {
   const [accounts, counter] = await Promise.all([
     walrus.entities(account, { topic: 'accounts', partitions: 1 }),

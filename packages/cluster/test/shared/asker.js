@@ -1,6 +1,6 @@
 // A process that sends an ask and a tell to an account, and does not close the log.
 
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import account from '../face/programs/account.js'
 
 const walrus = await Walrus.open(process.argv[2], { shared: true })

@@ -2,7 +2,7 @@
 // standard input ends.
 
 import { readSync } from 'node:fs'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const block = () => {
   process.send?.('blocked')

@@ -1,7 +1,7 @@
 // A process that runs accounts in its main thread, or with `threads` in workers. A message from its parent blocks the main thread until its standard input ends.
 
 import { readSync } from 'node:fs'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import account from '../face/programs/account.js'
 
 const ACCOUNT_URL = new URL('../face/programs/account.js', import.meta.url)

@@ -1,6 +1,6 @@
 // A process that shares a log from a container, or as another user. It appends each message of its parent, and answers with the offset.
 
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const [directory, user] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))

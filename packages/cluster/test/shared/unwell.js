@@ -5,7 +5,7 @@ import { openSync } from 'node:fs'
 const [directory, entry] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))
 const { Walrus } = await import(entry)
-/** @param {import('@walrus-log/actors').WalrusEvent} event */
+/** @param {import('walrus-log').WalrusEvent} event */
 const onEvent = (event) => event.type === 'task-failed' && process.send?.({ failed: event.error.message })
 /** @param {Error} error @returns {Promise<never>} */
 const report = (error) => new Promise(() => process.send?.({ outcome: error.message }))

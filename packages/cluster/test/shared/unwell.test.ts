@@ -135,7 +135,7 @@ test("a process that takes over while the package's files come back works once t
   const [directory, installed] = [temporaryDirectory(), install()]
   const owner = await openShared(directory)
   const successor = await startUnwell(directory, { installed })
-  const tasks = path.join(installed, 'dist/actors/log/pool/tasks.bundle.js')
+  const tasks = path.join(installed, 'dist/lib/reader-pool.js')
   fs.renameSync(tasks, `${tasks}.away`)
   await owner.close()
   expect(await successor.run('list')).toMatch(/^PACKAGE_MISSING/)

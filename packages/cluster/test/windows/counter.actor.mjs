@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 export default defineJournaledActor({
   initial: 0,

@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 
-/** Runs the operations that rename and delete files. @param {import('@walrus-log/actors').Walrus} log */
+/** Runs the operations that rename and delete files. @param {import('walrus-log').Walrus} log */
 export async function maintain(log) {
   /** @param {string} name */
   async function filled(name, options = {}) {
@@ -35,7 +35,7 @@ export async function maintain(log) {
   await trimmed.trim({ partition: 0, before: 50 })
 }
 
-/** Opens, measures and reads what `maintain` has left of a topic. @param {import('@walrus-log/actors').Walrus} log */
+/** Opens, measures and reads what `maintain` has left of a topic. @param {import('walrus-log').Walrus} log */
 export async function countTrimmed(log) {
   const topic = await log.topic('trimmed')
   await topic.stats()

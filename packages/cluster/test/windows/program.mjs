@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { countTrimmed, maintain } from './maintenance.mjs'
 
 const dir = process.argv[2]
-/** @type {import('@walrus-log/actors').OpenOptions} */
+/** @type {import('walrus-log').OpenOptions} */
 const options = { writerThreadsMax: 1, onEvent: (event) => assert.ok(!('error' in event), event.type) }
 const log = await Walrus.open(dir, options)
 const stats = `${log.directory}/stats.json`

@@ -5,7 +5,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { countTrimmed, maintain } from './maintenance.mjs'
 
 const dir = process.argv[2]

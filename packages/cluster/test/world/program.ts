@@ -1,5 +1,6 @@
 import { type ActorRef, TestSystem } from '@walrus-log/actors'
 import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { answerCall, type FileSystem, type OpenFile } from '@walrus-log/core'
 import { raftPeerOn } from '#cluster/controller/raft.actor.js'
 import { type Actors, type NodeMachine, pause, type TierThread } from '#cluster/machine.js'
@@ -213,8 +214,8 @@ export class Program implements Owner {
       settle: tick,
       laneBytes: 64 * 1024 * 1024,
       modules: {
-        [moduleUrl('controller/raft.actor.js')]: raftPeerOn(machine, ways.journalSegmentBytes, onPeer),
-        [moduleUrl('node/threads/data-thread.actor.js')]: dataThreadOn(
+        [entryUrl('node-raft').href]: raftPeerOn(machine, ways.journalSegmentBytes, onPeer),
+        [entryUrl('node-data').href]: dataThreadOn(
           ({ args, self }) => {
             const thread = new ProgramThread<Program>(this, args.thread, self.address.thread)
             this.threads.push(thread)
@@ -281,8 +282,6 @@ const tick = (): Promise<void> => new Promise((resolve) => process.nextTick(reso
 
 /** A stream needs one tick to emit `end`, and another to emit `close`. */
 const TICKS = 2
-
-const moduleUrl = (name: string): string => import.meta.resolve(`#cluster/${name}`)
 
 function textFile(text: string): OpenFile {
   const read: OpenFile['read'] = (target, offset, length, position) =>

@@ -36,9 +36,6 @@ async function runBackup(target: string, options: BackupCommandOptions, context:
   const signal = context.interruptible()
   const reporter = new ProgressReporter(stderr)
   const beganMs = performance.now()
-  // Register the module that backs up a node's folder. In an application, the package's entry point registers it.
-  const module = import.meta.resolve('@walrus-log/cluster/internal/client/backup-task.js')
-  Object.assign(globalThis, { [Symbol.for('walrus-log.cluster-backup')]: module })
   try {
     const report = await withLog(
       options,

@@ -1,11 +1,7 @@
 // `walrus restore`: restores a topic from a backup into a cluster.
 
 import type { Walrus } from '@walrus-log/actors'
-import {
-  type RestoredTopic,
-  requireRestorable,
-  restoreTopic,
-} from '@walrus-log/cluster/internal/backup/restore-topic.js'
+import type { RestoredTopic } from '@walrus-log/cluster/internal/backup/restore-topic.js'
 import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
 import { NodeFileSystem } from '@walrus-log/core'
 import { Argument, type Command } from 'commander'
@@ -38,6 +34,7 @@ async function runRestore(topic: string, options: RestoreOptions, context: Comma
   refuseStore({ dir, namespace }, 'restore')
   refuseTier({ dir, namespace })
   const signal = context.interruptible()
+  const { requireRestorable, restoreTopic } = await import('@walrus-log/cluster/internal/backup/restore-topic.js')
   const fromBackup = async (backup: Walrus): Promise<RestoredTopic> => {
     const source = await existingTopic(backup, topic)
     const warning = requireRestorable(new NodeFileSystem(), backup.directory, source.config, partial)

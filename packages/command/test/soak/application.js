@@ -1,10 +1,8 @@
 // Runs the workload as a child process, on one host, on a shared log or as the client of a cluster. Exits with 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
 import { LANE_FREE, LANE_STATE_AT, LANES_MAX, laneAt } from '@walrus-log/actors/internal/runtime/memory/layout.js'
-import { Cluster } from '@walrus-log/cluster'
-import { listenKafka } from '@walrus-log/kafka'
+import { Cluster, listenKafka, Walrus } from 'walrus-log'
 import { answerParent, probe } from './probe.js'
 import { openWorkload } from './workload.js'
 

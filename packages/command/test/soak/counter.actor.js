@@ -1,4 +1,4 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
 /**
  * @typedef {object} Counter
@@ -7,7 +7,7 @@ import { defineJournaledActor } from '@walrus-log/actors'
  * @property {() => number} count
  */
 
-/** @type {import('@walrus-log/actors').JournaledOptions<Counter, { count: number, padding: string }, string, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<Counter, { count: number, padding: string }, string, undefined>} */
 const counter = {
   initial: { count: 0, padding: '' },
   snapshotEvery: 16,

@@ -1,3 +1,3 @@
-import { defineActor } from '@walrus-log/actors'
+import { defineActor } from 'walrus-log'
 
 export default defineActor(() => ({ echo: (/** @type {number} */ number) => number }))

@@ -1,7 +1,6 @@
 // Owns a shared log, in a process that its parent can measure. The application is another process.
 
-import { Walrus } from '@walrus-log/actors'
-import { listenKafka } from '@walrus-log/kafka'
+import { listenKafka, Walrus } from 'walrus-log'
 import { answerParent, probe } from './probe.js'
 
 const [directory, port] = process.argv.slice(2)

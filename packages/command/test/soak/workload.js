@@ -13,15 +13,14 @@ import { request } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { defineActor } from '@walrus-log/actors'
-import { Cluster } from '@walrus-log/cluster'
 import { listenConsole } from '@walrus-log/console'
+import { Cluster, defineActor } from 'walrus-log'
 import counter from './counter.actor.js'
 
-/** @typedef {import('@walrus-log/actors').Walrus} Walrus */
+/** @typedef {import('walrus-log').Walrus} Walrus */
 /** @typedef {{ source: string, number: number, padding?: string }} Numbered */
-/** @typedef {import('@walrus-log/actors').Topic<Numbered>} Topic */
-/** @typedef {import('@walrus-log/actors').JobQueue<Numbered, Numbered>} JobQueue */
+/** @typedef {import('walrus-log').Topic<Numbered>} Topic */
+/** @typedef {import('walrus-log').JobQueue<Numbered, Numbered>} JobQueue */
 /**
  * @typedef {object} WorkloadOptions
  * @property {string[]} addresses of the nodes' client ports; empty on one host
@@ -89,12 +88,12 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
   const follow = async (topic) => {
     for await (const batch of topic.read({ follow: true })) for (const record of batch) see(record)
   }
-  /** @type {import('@walrus-log/actors').Deliver<Numbered>} */
+  /** @type {import('walrus-log').Deliver<Numbered>} */
   const work = (record, { attempt }) => {
     if (record.value.number % 7 === 0 || (record.value.number % 3 === 0 && attempt === 1)) throw new Error('job failed')
     see(record)
   }
-  /** @type {import('@walrus-log/actors').Transform<Numbered>} */
+  /** @type {import('walrus-log').Transform<Numbered>} */
   const forward = ({ value }, tx) => {
     tx.append(events, value)
     if (value.number % 5 === 0 && tx.attempt === 1) throw new Error('order failed')
@@ -131,7 +130,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     const queue = /** @type {JobQueue} */ (await walrus.queue('small-queue', SMALL_LIMITS))
     // The oldest job must not keep the later records.
     await queue.add({ source: 'never', number: 0 }, { afterMs: 1e10 })
-    /** @type {import('@walrus-log/actors').JobHandler<Numbered, Numbered>} */
+    /** @type {import('walrus-log').JobHandler<Numbered, Numbered>} */
     const handle = (value, { attempt, progress }) => {
       progress(attempt)
       if (value.number % 7 === 0 || (value.number % 3 === 0 && attempt === 1)) throw new Error('job failed')
@@ -161,7 +160,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     const entities = await walrus.entities(COUNTER, { ...small, topic: 'counters', awakeMax: 8, idleMs: 2000 })
     // By default, the tombstones of deleted entities keep their segments for a day.
     await walrus.topic('counters.states', { deleteGraceMs: 30_000 })
-    return /** @type {import('@walrus-log/actors').Entities<import('./counter.actor.js').Counter>} */ (entities)
+    return /** @type {import('walrus-log').Entities<import('./counter.actor.js').Counter>} */ (entities)
   })
   /** @param {string} key */
   const askCounter = async (key) => (await counters()).get(key).ask.with({ timeout: TIMEOUT_MS })

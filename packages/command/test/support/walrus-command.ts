@@ -11,7 +11,7 @@ import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
 import { waiting } from '../../../core/test/support/waiting.js'
 
-export const commandFile = fileURLToPath(new URL('../../dist/main.js', import.meta.url))
+export const commandFile = fileURLToPath(new URL('../../../../dist/command/main.js', import.meta.url))
 
 const launcherFile = fileURLToPath(new URL('./launcher.mjs', import.meta.url))
 

@@ -1,6 +1,7 @@
 // Searches a topic on the threads of `walrus.scan`. The result always reports the offsets covered, even if the search ends early.
 
 import type { ConsumeTo, Topic, Walrus } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { checkOptions, isAbortSignal, isDate, systemErrorCode, type WalrusError, whenAborted } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
@@ -93,7 +94,7 @@ const searchOptions = z.strictObject({
   signal: signalOption,
 })
 
-const SCAN_MODULE = new URL('./search.scan.js', import.meta.url)
+const SCAN_MODULE = entryUrl('search-scan')
 /** A report of progress lists every partition, so it waits for one slice per this many partitions. */
 const PARTITIONS_PER_SLICE = 64
 

@@ -8,6 +8,7 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
 import { PassThrough, type Readable } from 'node:stream'
+import { libraryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { encodeError, WalrusError } from '@walrus-log/core'
 import { type OperationCall, type OperationName, operationOf, type Perform } from '../operations/table.js'
 
@@ -71,8 +72,8 @@ const LINES_HEADERS = {
 }
 
 const FILES = new Map([
-  ['page.js', { type: 'text/javascript', url: new URL('../bundle/page.js', import.meta.url) }],
-  ['page.css', { type: 'text/css', url: new URL('../bundle/page.css', import.meta.url) }],
+  ['page.js', { type: 'text/javascript', url: libraryUrl('page.js') }],
+  ['page.css', { type: 'text/css', url: libraryUrl('page.css') }],
 ])
 
 const ICON =

@@ -1,5 +1,6 @@
 import { WalrusError } from '../errors.js'
 import { inOrder } from '../in-order.js'
+import { BLOCKED_MS_MIN } from '../limits.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
 import { isDate } from '../realms.js'
 import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, isPaused, placeCursor } from './cursor.js'
@@ -14,8 +15,6 @@ import type { Assignment, MemberIdentity } from './group-cursors.js'
 import { type CursorMarks, cursorEnd, cursorWithin } from './marks.js'
 import { type Grant, GroupAssignment } from './rebalance.js'
 
-/** A thread counts as blocked after this long. It is checked at the same interval. */
-export const BLOCKED_MS_MIN = 1000
 /** By then, the other members of a blocked process have reported that they are cut off. */
 export const BLOCKED_TIMEOUT_MS_MIN = 2 * BLOCKED_MS_MIN
 /** Long enough for a new owner to repeat the uncommitted records before a slow one. */

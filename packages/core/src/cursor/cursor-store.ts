@@ -6,7 +6,6 @@ import { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
 import { countTrimmed } from '../log/retention/retention.js'
 import { loadState } from '../log/state-file.js'
-import type { TopicRequest } from '../log/topics/topic-store.js'
 import { WalSegmentReader } from '../log/wal/wal-reader.js'
 import { indexFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { ReadGap } from '../segment/segment-reader.js'
@@ -25,17 +24,6 @@ import { type CursorEntry, type CursorTable, decodeCursor } from './cursor.js'
  * After step 2, all live state below S is repeated above it, and commits at or above S are kept. Copies left by an interrupted step 2 are
  * harmless duplicates.
  */
-
-/** The topic that stores the cursors. It is an ordinary topic, except that applications may not use it. */
-export const CURSOR_TOPIC = '__cursors'
-
-/** Segments are small, because only whole segments are trimmed. */
-export const CURSOR_TOPIC_REQUEST: TopicRequest = {
-  partitions: 1,
-  codec: 'bytes',
-  durability: 'disk',
-  segmentBytes: 1024 * 1024,
-}
 
 /** The log is shortened after this many commits. That is about 3 MB, which the next open reads in a few milliseconds. */
 const COMMITS_MAX = 16_384

@@ -1,4 +1,5 @@
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { pushAll, usableCores } from '@walrus-log/core'
 import { addContent } from '../checksum.js'
 import type { SourceCut } from '../feed/chunk-cutter.js'
@@ -105,7 +106,7 @@ export class ProducerPool implements Sink {
       options.isExport ||
       options.keyField !== undefined ||
       options.threadsCount > options.partitions
-    const url = new URL('./producer.worker.js', import.meta.url)
+    const url = entryUrl('ingest-producer')
     const { threadsCount, handle, topic, streams } = options
     this.#threads =
       threadsCount === 0

@@ -1,4 +1,5 @@
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { usableCores } from '@walrus-log/core'
 import { addContent, type ContentCheck, emptyContent, isSameContent, type RecordChain } from '../checksum.js'
 import { SameThread } from '../thread/same-thread.js'
@@ -37,7 +38,7 @@ export async function verify(options: VerifyIngestOptions): Promise<string[]> {
   const tasks = ranges.filter(({ from, next }) => next > from)
   const progress = new SharedArrayBuffer(BigUint64Array.BYTES_PER_ELEMENT)
   const workerData = { handle, topic: topic.name, options: progress }
-  const url = new URL('./verifier.worker.js', import.meta.url)
+  const url = entryUrl('ingest-verifier')
   const records = tasks.reduce((sum, { from, next }) => sum + next - from, 0)
   const threadsCount = Math.min(tasks.length, usableCores(), Math.ceil(records / RECORDS_PER_THREAD))
   const threads: ServiceRunner<VerifyRequest, VerifyReply>[] =

@@ -1,9 +1,9 @@
 // The application side of an embedded listener: starts the listener thread, and runs the application's hooks on its behalf.
 
-import { existsSync } from 'node:fs'
 import type { Walrus, WalrusHandle } from '@walrus-log/actors'
 import type { LogOwnership } from '@walrus-log/actors/internal/log/common/sharing.js'
 import { inNoContext } from '@walrus-log/actors/internal/runtime/async-context.js'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {
   decodeError,
@@ -31,21 +31,6 @@ export interface KafkaListener {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/**
- * Serves an embedded log to Kafka clients from a dedicated thread, and opens all of the log's topics. Rejects with `READ_ONLY`, or with
- * `INVALID_ARGUMENT` if an option is invalid, the port cannot be bound, the log already has a listener, or it did not come from
- * `Walrus.open`, like a cluster's client or the test kit's log. On a shared log, several processes may call it with the same port. One of
- * them then listens, and another takes over when it ends.
- *
- * Clients can produce to and fetch from existing topics while the thread that opened the log is blocked, unless the log has
- * `writers: 'inline'`. Changes of topics, groups, commits and the hooks wait for that thread.
- *
- * @example
- * ```js
- * await using kafka = await listenKafka(walrus, { port: 9092 })
- * console.log(kafka.address) // 127.0.0.1:9092
- * ```
- */
 export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): Promise<KafkaListener> {
   if (typeof walrus?.handle !== 'function') {
     const message = `the first argument of listenKafka must be the result of Walrus.open; got ${shown(walrus)}`
@@ -101,11 +86,8 @@ async function listenOn(
 }
 
 function startListener(data: ListenerData): StartedThread {
-  // The build bundles the thread's modules into one file, which loads faster.
-  const bundle = new URL('./listener.worker.bundle.js', import.meta.url)
-  const entry = existsSync(bundle) ? bundle : new URL('./listener.worker.js', import.meta.url)
   try {
-    return startThread(entry, {
+    return startThread(entryUrl('kafka-listener'), {
       name: 'walrus-kafka',
       data,
       // Unused socket buffers are freed only by a young-generation GC. Keeping that generation small cut peak memory from 176 to 152 MiB.

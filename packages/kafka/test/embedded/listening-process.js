@@ -1,7 +1,6 @@
 // Opens the log in the given directory, starts a listener, and sends the port to the parent. Any message closes the log.
 
-import { Walrus } from '@walrus-log/actors'
-import { listenKafka } from '#kafka/index.js'
+import { listenKafka, Walrus } from 'walrus-log'
 
 const walrus = await Walrus.open(process.argv[2], { durability: 'os' })
 const { port } = await listenKafka(walrus, { port: 0 })

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { BroadcastChannel } from 'node:worker_threads'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { encodeError, type FileSystem, threadNotStarted } from '@walrus-log/core'
 import type { StoreSettings } from '../settings.js'
@@ -47,7 +48,7 @@ export class ColdReads {
 
   constructor(options: ColdReadsOptions) {
     this.#options = options
-    const url = new URL('./file-system.js', import.meta.url)
+    const url = entryUrl('store-file-system')
     url.searchParams.set('channel', this.#channel)
     if (options.fileSystem !== undefined) url.searchParams.set('inner', options.fileSystem)
     this.fileSystem = url.href
@@ -81,7 +82,7 @@ export class ColdReads {
   #startThread(): Fetching {
     const { store, timeoutMs = TIMEOUT_MS, cacheBytes, missingChannel } = this.#options
     const cache = SharedCache.allocate(cacheBytes)
-    const thread = startThread(new URL('./fetching-thread.js', import.meta.url), {
+    const thread = startThread(entryUrl('store-fetching'), {
       name: 'walrus-cold-reads',
       data: {
         channel: this.#channel,

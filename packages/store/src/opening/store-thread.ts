@@ -45,7 +45,8 @@ const calls = storeCalls(data, {
   clock,
   send,
   loadFileSystem: () => innerFileSystem(data.fileSystem),
-  openLink: async (place) => ((await import(place.module)) as { default: OpenLink }).default(place),
+  openLink: async (place) =>
+    ((await import(/* webpackIgnore: true */ place.module)) as { default: OpenLink }).default(place),
   identity: () => identityOf(data.directory),
 })
 threadPort().on('message', (call: CallMessage) => answerCall(calls, call, send))

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {
   type AnswerOf,
@@ -160,7 +161,7 @@ export class StoreThread {
     const link = this.#listener.newLink?.()
     let thread: StartedThread
     try {
-      thread = this.#startThread(new URL('./store-thread.js', import.meta.url), {
+      thread = this.#startThread(entryUrl('store-thread'), {
         name: 'walrus-store',
         data: { ...this.#start, link, isRestart, signals: this.#signals } satisfies StoreThreadData,
         transferList: link === undefined ? [] : [link.port],

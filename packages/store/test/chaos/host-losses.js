@@ -7,7 +7,7 @@ import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { checkConsistent, checkFinished, readBooks, unfinished } from '../../../cluster/test/bank/oracle.js'
 import { Member } from '../../../cluster/test/chaos/member.js'
 import { startFaultProxy } from '../support/fault-proxy.js'
@@ -17,7 +17,7 @@ import { startFaultProxy } from '../support/fault-proxy.js'
  * @typedef {object} HostLossesOptions
  * @property {string} directory for the hosts' data and their log
  * @property {string} url of an empty prefix
- * @property {{ endpoint: string, region: string, credentials: import('@walrus-log/actors').StoreCredentials, env: NodeJS.ProcessEnv }} server
+ * @property {{ endpoint: string, region: string, credentials: import('walrus-log').StoreCredentials, env: NodeJS.ProcessEnv }} server
  * @property {'disk' | 'store'} durability
  * @property {() => number} random
  * @property {(line: string) => void} say
@@ -38,7 +38,7 @@ const FAULTS = 0.04
 /** A generous limit that only guards against a hang. */
 const WAIT_MS_MAX = 150_000
 
-const COMMAND = fileURLToPath(new URL('../../../command/dist/main.js', import.meta.url))
+const COMMAND = fileURLToPath(new URL('../../../../dist/command/main.js', import.meta.url))
 const HOST = fileURLToPath(new URL('./host.js', import.meta.url))
 
 /**

@@ -2,14 +2,14 @@
 // It reports only acknowledgements that must survive the loss of its directory, and exits with code 1 at the first fault.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 import { Application } from '../../../cluster/test/bank/bank.js'
 import { readBooks } from '../../../cluster/test/bank/oracle.js'
 
 /**
  * @typedef {object} HostOptions
  * @property {string} directory
- * @property {import('@walrus-log/actors').StoreOptions} store
+ * @property {import('walrus-log').StoreOptions} store
  * @property {'disk' | 'store'} durability
  * @property {import('../../../cluster/test/bank/bank.js').BankOptions} bank
  * @property {string} name

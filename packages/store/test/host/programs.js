@@ -32,7 +32,7 @@ const programs = {
 }
 
 async function attached() {
-  const { Walrus } = await import('@walrus-log/actors')
+  const { Walrus } = await import('walrus-log')
   const walrus = await Walrus.attach(workerData)
   const ack = (await walrus.topic('orders')).producer().appendSync('thread')
   await (await walrus.topic('notes', { codec: 'utf8', durability: 'os' })).producer().append('note')

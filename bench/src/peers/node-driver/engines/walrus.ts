@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { Durability, Topic, TopicOptions, Walrus, WalrusHandle } from '@walrus-log/actors'
+import type { Durability, Topic, TopicOptions, Walrus, WalrusHandle } from 'walrus-log'
 import type { Assignment } from '../../protocol.js'
 import { topicsInTurn, type Durability as Wanted } from '../../workload.js'
 import type { Engine, Store, StorePlace } from '../engine.js'

@@ -439,7 +439,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /**
    * Stops accepting records, and releases the lanes that have no unsettled records.
    *
-   * @internal @released
+   * @released
    */
   leave(): void {
     this.#isClosed = true
@@ -460,7 +460,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /**
    * Whether any sent record is neither acknowledged nor rejected yet.
    *
-   * @internal @released
+   * @released
    */
   get hasUnsettled(): boolean {
     return this.#records.hasQueuedAppends || this.#lanes.hasUnsettled
@@ -469,7 +469,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /**
    * Called when the doorbell rings. Settles the appends that have an outcome, and returns whether anything is still waiting.
    *
-   * @internal @released
+   * @released
    */
   poll(): boolean {
     // Prevent a nested poll, which a `send` from within this poll could trigger.
@@ -500,7 +500,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /**
    * Rejects everything that is still waiting, because the log has closed.
    *
-   * @internal @released
+   * @released
    */
   abandon(outcome: number): void {
     this.poll()

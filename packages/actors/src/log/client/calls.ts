@@ -3,7 +3,7 @@ import type { SentClusterState } from '../common/cluster-state.js'
 import type { RelayedRequest } from '../common/queue.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest, ScheduleTarget } from '../common/schedule.js'
 import type { TransactionReply, TransactionRequest } from '../common/transactions.js'
-import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
+import type { AheadRequest, FillReply, FillRequest } from '../pool/read-tasks.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
 import type { TopicPlace } from './place.js'
 

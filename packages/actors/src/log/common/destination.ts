@@ -28,7 +28,7 @@ import type { TransactionReply, TransactionRequest } from './transactions.js'
 /**
  * A partition of a remote log. A later topic with the same name has a different `createdMs`.
  *
- * @internal
+ * @released
  */
 export interface DistantPartition {
   /** The topic's name. */
@@ -42,7 +42,7 @@ export interface DistantPartition {
 /**
  * The range of offsets in a partition.
  *
- * @internal
+ * @released
  */
 export interface PartitionEnds {
   /** First offset that exists. */
@@ -63,7 +63,7 @@ export interface PartitionEnds {
  * A shared log calls this before each attempt to send a change. If it returns a promise, nothing is sent: the attempt fails with that
  * promise, or is repeated once it has resolved.
  *
- * @internal
+ * @released
  */
 export type BeforeSend = () => Promise<unknown> | undefined
 
@@ -76,7 +76,7 @@ export interface FollowReply extends PartitionEnds {
 /**
  * The identity of a newly opened idempotent producer, and where its predecessor stopped.
  *
- * @internal
+ * @released
  */
 export interface NamedProducer {
   /** The id that is stamped on its batches. */
@@ -90,7 +90,7 @@ export interface NamedProducer {
 /**
  * A topic's settings, and the offset ranges of its partitions.
  *
- * @internal
+ * @released
  */
 export interface OpenedTopic {
   /** The topic's settings. */
@@ -102,7 +102,7 @@ export interface OpenedTopic {
 /**
  * A closed batch to be appended.
  *
- * @internal
+ * @released
  */
 export interface ProducedBatch {
   /** The batch's bytes. Its stamp is still all zeros. */
@@ -122,7 +122,7 @@ export interface ProducedBatch {
 /**
  * A consumer's complete state, so that even a coordinator that has never seen the consumer can serve it.
  *
- * @internal
+ * @released
  */
 export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   /** A random id. */
@@ -152,7 +152,7 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
 /**
  * The coordinator's response to a member's heartbeat.
  *
- * @internal
+ * @released
  */
 export interface Attendance {
   /** The member's current assignment. */
@@ -169,7 +169,7 @@ export interface Attendance {
  * The backend of a remote log. The module named by `OpenOptions.destination` creates one in the forwarding thread, and again whenever that
  * thread is restarted.
  *
- * @internal
+ * @released
  */
 export interface Destination {
   /** Calls and batches fail after this long without progress. */
@@ -292,6 +292,6 @@ export interface ClusterCalls {
 /**
  * The default export of a destination's module.
  *
- * @internal
+ * @released
  */
 export type MakeDestination = (data: unknown) => Destination

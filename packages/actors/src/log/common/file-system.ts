@@ -6,7 +6,7 @@ export async function loadFileSystem(module: string | undefined): Promise<FileSy
   if (module === undefined) return new NodeFileSystem()
   let cause: unknown
   try {
-    const loaded = (await import(module)) as { default?: unknown }
+    const loaded = (await import(/* webpackIgnore: true */ module)) as { default?: unknown }
     if (typeof loaded.default === 'function') return (loaded.default as () => FileSystem)()
   } catch (error) {
     cause = error

@@ -14,7 +14,7 @@ import type { StoreStats } from './stats.js'
 /**
  * The exports of the store's package.
  *
- * @internal
+ * @released
  */
 export interface StoreModule {
   /** Throws `INVALID_ARGUMENT`. Called before any directory is created. */
@@ -28,7 +28,7 @@ export interface StoreModule {
 /**
  * The temporary directory of a log that was opened by its URL.
  *
- * @internal
+ * @released
  */
 export interface ScratchDirectory {
   /** Used as the log's directory. */
@@ -40,7 +40,7 @@ export interface ScratchDirectory {
 /**
  * The argument of `StoreModule.openStore`.
  *
- * @internal
+ * @released
  */
 export interface StoreRequest {
   /** The `store` option, not yet validated. Undefined if it was omitted but the directory has a `STORE_NOTE`. */
@@ -68,7 +68,7 @@ export interface StoreRequest {
 /**
  * How the new owner of a shared log continues its mirror. It needs no working store, and never takes the log from another host.
  *
- * @internal
+ * @released
  */
 export interface Resumption {
   /** The other processes have had their turn, so even a store that refuses this process does not keep the files closed. */
@@ -78,7 +78,7 @@ export interface Resumption {
 /**
  * An open log's store, in the host's thread. It keeps the process alive only while a call is in progress.
  *
- * @internal
+ * @released
  */
 export interface OpenStore {
   /** The store's URL, without credentials. */
@@ -116,7 +116,7 @@ export interface OpenStore {
   close(timeoutMs: number, isHandover?: boolean): Promise<void>
 }
 
-/** @internal */
+/** @released */
 export interface StoreHealth {
   /** Changes whenever an upload advances. */
   readonly progress: number
@@ -131,7 +131,7 @@ export interface StoreHealth {
 /**
  * Pass it to the store thread, with `port` in the transfer list. There, the default export of `module` is an `OpenLink`.
  *
- * @internal
+ * @released
  */
 export interface LinkPlace {
   /** A module's URL. */
@@ -145,14 +145,14 @@ export interface LinkPlace {
 /**
  * Connects a store thread to its log.
  *
- * @internal
+ * @released
  */
 export type OpenLink = (place: LinkPlace) => LogLink
 
 /**
  * The store thread's view of a writable log.
  *
- * @internal
+ * @released
  */
 export interface LogLink {
   /** How far an open partition may be uploaded. Nothing before this point is ever truncated, and everything acknowledged is before it. */
@@ -184,7 +184,7 @@ interface StoredPoint {
 /**
  * A change to the files other than an append, a roll or a seal. It is posted after the change, and before the call that made it resolves.
  *
- * @internal
+ * @released
  */
 export type LogNotice = TopicOpened | TopicClosed | TopicChanged | PartitionChanged
 

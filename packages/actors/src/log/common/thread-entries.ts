@@ -2,18 +2,13 @@
 
 import type { MessagePort } from 'node:worker_threads'
 import { usableCores } from '@walrus-log/core'
-import { bundleOf } from '../../runtime/threads/bundle.js'
+import { entryUrl } from '../../runtime/entries.js'
 import { type StartedThread, startThread, threadData, threadPort } from '../../runtime/threads/start-thread.js'
 import type { LogOptions } from './options.js'
 
 type ThreadKind = 'writer' | 'sync'
 
-const entryOf = (kind: ThreadKind): URL =>
-  bundleOf(
-    kind === 'writer'
-      ? new URL('../write/segment-writer.actor.js', import.meta.url)
-      : new URL('../commit/sync.actor.js', import.meta.url),
-  )
+const entryOf = (kind: ThreadKind): URL => entryUrl(kind === 'writer' ? 'segment-writer' : 'sync')
 
 /**
  * The threads of a log's first segment writer. They start before the opening thread has loaded the log's code, so that the threads

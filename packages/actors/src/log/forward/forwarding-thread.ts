@@ -1,11 +1,9 @@
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
-import { bundleOf } from '../../runtime/threads/bundle.js'
+import { entryUrl } from '../../runtime/entries.js'
 import { startThread, type ThreadEnd, type ThreadOptions } from '../../runtime/threads/start-thread.js'
 import type { DestinationPlace } from '../common/options.js'
 import type { WriterStart, WriterThreads } from '../write/writer-threads.js'
 import type { ForwardedPartition, ForwardingThreadData } from './messages.js'
-
-const ENTRY = bundleOf(new URL('./forwarding.actor.js', import.meta.url))
 
 /** The thread that replaces the segment writer for a remote log. It needs no sync thread. */
 export class ForwardingThread implements WriterThreads {
@@ -25,7 +23,7 @@ export class ForwardingThread implements WriterThreads {
 
   async #run(options: ThreadOptions): Promise<ThreadEnd> {
     try {
-      return await startThread(ENTRY, options).ended
+      return await startThread(entryUrl('forwarding'), options).ended
     } catch (error) {
       // The thread could not be started. Treat that as an immediate exit.
       return { reason: 'failed', error: error as Error }

@@ -10,7 +10,9 @@ import type { ForwardingThreadData } from './messages.js'
 const { writer, buffers, destination: place, control, resume, largeBatches: held } = threadData<ForwardingThreadData>()
 
 async function run(): Promise<void> {
-  const { default: makeDestination } = (await import(place.module)) as { default: MakeDestination }
+  const { default: makeDestination } = (await import(/* webpackIgnore: true */ place.module)) as {
+    default: MakeDestination
+  }
   const destination = makeDestination(place.data)
   const memory = new SharedMemory(buffers)
   const largeBatches = new LargeBatches(memory, writer, held)

@@ -8,7 +8,7 @@ import type { DestinationPlace } from '../common/options.js'
 import type { RelayedRequest } from '../common/queue.js'
 import type { SharedCalls } from '../common/sharing.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
-import type { FillReply } from '../pool/tasks.js'
+import type { FillReply } from '../pool/read-tasks.js'
 import type { WriterPartition } from '../write/messages.js'
 
 /** A partition that is assigned to the forwarding thread. */

@@ -241,7 +241,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   /**
    * Called when the log closes in this thread.
    *
-   * @internal @released
+   * @released
    */
   end(): Promise<void> {
     return this.#calls.end()
@@ -276,7 +276,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   /**
    * Called when the group's assignment or state has changed.
    *
-   * @internal @released
+   * @released
    */
   notice(): void {
     this.#session.notice()

@@ -40,9 +40,6 @@ const backupOptions = z.later(() =>
   }),
 )
 
-/** The global under which the cluster package, if installed, registers the URL of its backup module. */
-const CLUSTER_BACKUP = Symbol.for('walrus-log.cluster-backup')
-
 /** The namespace in the target directory that receives a cluster's backup. */
 const CLUSTER_NAMESPACE = 'default'
 
@@ -88,7 +85,6 @@ export async function runBackup(
       verify,
       partial,
       task: isLocal ? undefined : source,
-      clusterModule: (globalThis as { [CLUSTER_BACKUP]?: string })[CLUSTER_BACKUP],
       progress: port2,
       stop: stop.buffer as SharedArrayBuffer,
     })

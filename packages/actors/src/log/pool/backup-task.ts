@@ -10,15 +10,14 @@ import {
   isDiskFull,
   isLockHeld,
   lockDirectory,
-  logFlags,
   needsClusterBackup,
   nodeFolderOf,
   requireNoNodeFolder,
   syncIfCopied,
   systemErrorCode,
-  WalrusError,
   withCode,
 } from '@walrus-log/core'
+import { entryUrl } from '../../runtime/entries.js'
 import { performance } from '../../runtime/timers.js'
 import { loadFileSystem } from '../common/file-system.js'
 
@@ -37,8 +36,6 @@ export interface BackupRequest {
   partial: boolean
   /** Used instead of `directory` if the log is remote. */
   task: BackupTask | undefined
-  /** The task module for backing up a node's directory, if the node has peers or an object store. */
-  clusterModule: string | undefined
   /** Receives `BackupProgress` periodically. */
   progress: MessagePort
   /** A shared flag (one word). A non-zero value stops the backup. */
@@ -90,20 +87,18 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
 
 /** Backs up through the cluster if possible. A running node's files are not a consistent snapshot, so copying them requires `partial`. */
 async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outcome> {
-  const { directory, clusterModule } = request
-  let cause: unknown
+  const { directory } = request
   try {
-    if (clusterModule !== undefined) return await runTask({ module: clusterModule, data: { node: directory } }, run)
+    return await runTask(clusterTask({ node: directory }), run)
   } catch (error) {
     if (!['NO_QUORUM', 'NOT_CONNECTED'].includes(systemErrorCode(error))) throw error
-    cause = error
+    if (isNodeStopped(directory)) return copyFolder(request, run, true)
+    throw clusterBackupRequiredError(directory, 'its cluster, which could make one, does not answer', error)
   }
-  if (isNodeStopped(directory)) return copyFolder(request, run, true)
-  const reason = cause
-    ? 'its cluster, which could make one, does not answer'
-    : 'this package cannot ask its cluster for one'
-  throw clusterBackupRequiredError(directory, reason, cause)
 }
+
+/** The task for a node's directory, if the node has peers or an object store. */
+const clusterTask = (data: object): BackupTask => ({ module: entryUrl('cluster-backup').href, data })
 
 function isNodeStopped(directory: string): boolean {
   if (isLockHeld(directory)) return false
@@ -118,7 +113,9 @@ function isNodeStopped(directory: string): boolean {
 }
 
 async function runTask({ module, data }: BackupTask, run: BackupRun): Promise<Outcome> {
-  const loaded = (await import(module)) as { default: (data: unknown, run: BackupRun) => Promise<Outcome> }
+  const loaded = (await import(/* webpackIgnore: true */ module)) as {
+    default: (data: unknown, run: BackupRun) => Promise<Outcome>
+  }
   return loaded.default(data, run)
 }
 
@@ -126,11 +123,9 @@ const isTiered = (fs: BackupRun['fs'], directory: string): boolean =>
   nodeFolderOf(fs, directory)?.storeUrl !== undefined
 
 async function copyFolder(request: BackupRequest, run: BackupRun, isOfStoppedNode = false): Promise<Outcome> {
-  const { directory, partial, clusterModule } = request
+  const { directory, partial } = request
   if (!isTiered(run.fs, directory)) return copyFiles(request, run, isOfStoppedNode)
-  if (clusterModule !== undefined) return runTask({ module: clusterModule, data: { tiered: directory, partial } }, run)
-  const message = `older records of the node in ${directory} are in an object store, which this package cannot read; use 'walrus backup TARGET ${logFlags(directory)}'`
-  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
+  return runTask(clusterTask({ tiered: directory, partial }), run)
 }
 
 function copyFiles({ directory, partial }: BackupRequest, run: BackupRun, isOfStoppedNode: boolean): Outcome {

@@ -13,15 +13,15 @@ import {
   usableCores,
   WalrusError,
 } from '@walrus-log/core'
+import { entryUrl } from '../../runtime/entries.js'
 import { missingError } from '../../runtime/load-part.js'
-import { bundleOf } from '../../runtime/threads/bundle.js'
 import { closedError } from '../common/errors.js'
 import { loadFileSystem } from '../common/file-system.js'
 import type { ReaderPoolSnapshot } from '../common/stats.js'
 import type { BackupReply, BackupRequest } from './backup-task.js'
+import { type AheadRequest, type FillReply, type FillRequest, fill } from './read-tasks.js'
 import type { NamespaceCalls } from './store-calls.js'
 import { TaskPool } from './task-pool.js'
-import { type AheadRequest, type FillReply, type FillRequest, fill } from './tasks.js'
 
 /** A request without the fields that the pool adds. Distributes over unions. */
 type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem' | 'directory'> : never
@@ -179,5 +179,5 @@ async function fillHere(request: FillRequest, cause: unknown): Promise<FillReply
 }
 
 function taskPool(threadsMax: number): TaskPool {
-  return new TaskPool(bundleOf(new URL('./tasks.js', import.meta.url)).href, 'store', threadsMax, 'package')
+  return new TaskPool(entryUrl('reader-pool').href, 'store', threadsMax, 'package')
 }

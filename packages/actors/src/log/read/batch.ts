@@ -332,7 +332,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   /**
    * Decodes the records' values.
    *
-   * @internal @released
+   * @released
    */
   readonly codec: ValueCodec
   readonly #region: Region
@@ -405,7 +405,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   /**
    * The memory that holds the records. Throws `RECORD_OVERWRITTEN` once it has been reused.
    *
-   * @internal @released
+   * @released
    */
   get region(): Region {
     if (this.#content.isOverwritten) throw overwritten(this)

@@ -19,7 +19,7 @@ import { isReadTurnOver, nextTurn } from '../client/turn.js'
 import { KeptReader, segmentReaderOf } from '../common/segment-readers.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { ReadAhead } from '../pool/read-ahead.js'
-import { type FillRequest, locate } from '../pool/tasks.js'
+import { type FillRequest, locate } from '../pool/read-tasks.js'
 import { type ReadWindow, refill, type WindowStore } from '../pool/window-store.js'
 import type { Window, WindowSource } from './window-source.js'
 

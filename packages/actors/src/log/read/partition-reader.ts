@@ -12,7 +12,7 @@ import {
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace } from '../client/place.js'
 import { SharedPartition } from '../common/shared-partition.js'
-import type { FillRequest } from '../pool/tasks.js'
+import type { FillRequest } from '../pool/read-tasks.js'
 import type { WindowStore } from '../pool/window-store.js'
 import type { ValueCodec } from '../values/codec.js'
 import { Batch, partitionName } from './batch.js'

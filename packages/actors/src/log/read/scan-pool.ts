@@ -1,3 +1,4 @@
+import { entryUrl } from '../../runtime/entries.js'
 import { TaskPool } from '../pool/task-pool.js'
 import type { ScanPlanRequest, ScanReply, ScanRequest } from './scan-task.js'
 
@@ -13,7 +14,7 @@ export class ScanPool {
 
   constructor(module: string) {
     this.module = module
-    this.#pool = new TaskPool(new URL('./scan-task.js', import.meta.url).href, 'scan', SCAN_THREADS_MAX, 'scans')
+    this.#pool = new TaskPool(entryUrl('scan-pool').href, 'scan', SCAN_THREADS_MAX, 'scans')
   }
 
   plan(request: ScanPlanRequest): Promise<ScanReply> {

@@ -1,5 +1,5 @@
 import type { ReadGap, ReadPosition, Region } from '@walrus-log/core'
-import type { FillRequest } from '../pool/tasks.js'
+import type { FillRequest } from '../pool/read-tasks.js'
 import type { WindowContent } from '../pool/window-content.js'
 
 /** A window of file bytes in memory. It contains only complete, verified batches. */

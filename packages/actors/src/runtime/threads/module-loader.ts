@@ -3,6 +3,7 @@ import module from 'node:module'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isMainThread } from 'node:worker_threads'
 import { isError, isErrorOf, WalrusError } from '@walrus-log/core'
+import { entryUrl } from '../entries.js'
 import { hasPreloads, tsxOrigin } from './thread-flags.js'
 import { findTypeScriptTool, isTypeScript, sourceOf } from './typescript-tools.js'
 
@@ -42,7 +43,7 @@ const defaults = new Map<string, unknown>()
 export async function importDefault(url: string): Promise<unknown> {
   const file = fileOf(url)
   await prepareFor(file)
-  return defaultOf(await import(file))
+  return defaultOf(await import(/* webpackIgnore: true */ file))
 }
 
 /** Whether this thread can load the module. It cannot load TypeScript in a test runner's sandbox, which forbids hooks. */
@@ -92,7 +93,7 @@ async function addTsx(origin: string): Promise<boolean> {
       .createRequire(origin)
       .resolve('tsx/esm/api')
       .replace(/\.cjs$/, '.mjs')
-    const { register } = (await import(pathToFileURL(api).href)) as { register(): void }
+    const { register } = (await import(/* webpackIgnore: true */ pathToFileURL(api).href)) as { register(): void }
     register()
     return true
   } catch {
@@ -103,15 +104,13 @@ async function addTsx(origin: string): Promise<boolean> {
 /** In a CommonJS project, tsx would compile a second copy of this package for `require`, whose classes differ from the thread's. */
 async function shareWithRequire(file: string): Promise<void> {
   if (isMainThread) return
-  for (const name of ['walrus-log', '@walrus-log/actors']) {
-    try {
-      const require = module.createRequire(file)
-      const entry = require.resolve(name)
-      const exports: unknown = await import(pathToFileURL(entry.replace(/\.cjs$/, '.js')).href)
-      require.cache[entry] ??= Object.assign(new module.Module(entry), { filename: entry, loaded: true, exports })
-    } catch {
-      // The application does not have the package under this name.
-    }
+  try {
+    const require = module.createRequire(file)
+    const entry = require.resolve('walrus-log')
+    const exports: unknown = await import(/* webpackIgnore: true */ pathToFileURL(entry.replace(/\.cjs$/, '.js')).href)
+    require.cache[entry] ??= Object.assign(new module.Module(entry), { filename: entry, loaded: true, exports })
+  } catch {
+    // The application does not have the package under this name.
   }
 }
 
@@ -120,12 +119,17 @@ async function addHooks(file: string): Promise<void> {
   // If the application relies on Node's type stripping, do not transpile actors. Otherwise an enum would fail only in production.
   const mayUseTool = !STRIPS_TYPES || hasPreloads() || VITEST !== undefined || NODE_ENV === 'development'
   const tool = mayUseTool ? findTypeScriptTool(file) : undefined
-  const hooks = new URL('./typescript-hooks.js', import.meta.url).href
+  const hooks = entryUrl('typescript-hooks').href
   const { registerHooks } = module as { registerHooks?(hooks: object): void }
   // In-thread hooks need no extra thread, but before Node 25 they can break a preload's asynchronous hooks.
   if (registerHooks === undefined || (hasPreloads() && Number.parseInt(process.versions.node, 10) < 25))
     module.register(hooks, { data: tool })
-  else registerHooks(await ((await import(hooks)) as typeof import('./typescript-hooks.js')).hooksInThread(tool))
+  else
+    registerHooks(
+      await ((await import(/* webpackIgnore: true */ hooks)) as typeof import('./typescript-hooks.js')).hooksInThread(
+        tool,
+      ),
+    )
 }
 
 function reasonOf(cause: unknown): string {

@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto'
 import { MessageChannel, type MessagePort, postMessageToThread, threadId } from 'node:worker_threads'
 import { internStrings, mainRealm } from '@walrus-log/core'
 import { KeepAlive } from '../lanes/doorbell.js'
@@ -21,8 +20,6 @@ interface Takers {
 }
 
 const KIND = 'walrus-port'
-/** The upper bound for port names. It leaves headroom, so that adding to a name still gives a safe integer. */
-const NAMES_MAX = 2 ** 47
 
 /**
  * A thread may load several copies of this package. They share one registry, because otherwise a copy could not tell whether an offer is
@@ -55,9 +52,6 @@ function takers(): Takers {
   mainRealm.process.prependListener('workerMessage', made.receive)
   return made
 }
-
-/** Generates a process-wide name under which to receive ports. */
-export const newPortName = (): number => randomInt(1, NAMES_MAX)
 
 /** Accepts ports that other threads offer to `name`. Returns a function that stops accepting them. */
 export function acceptPorts(name: number, take: Take): () => void {

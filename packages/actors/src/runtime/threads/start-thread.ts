@@ -1,4 +1,4 @@
-// Starts the package's threads, except those of piscina's pools. Other packages import this file directly, so it keeps no state.
+// Starts the package's threads, except those of piscina's pools.
 //
 // A thread talks to its parent over a dedicated port, because `parentPort` also carries messages from preloads and `node --watch`.
 

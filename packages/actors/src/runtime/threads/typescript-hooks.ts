@@ -31,7 +31,10 @@ interface Transformer {
 let tool: Transformer | undefined
 
 export async function initialize(found: TypeScriptTool | undefined): Promise<void> {
-  tool = found && { kind: found.kind, transformSync: (await import(found.entry)).transformSync }
+  tool = found && {
+    kind: found.kind,
+    transformSync: (await import(/* webpackIgnore: true */ found.entry)).transformSync,
+  }
 }
 
 export async function resolve(specifier: string, context: Context, next: Next<Promise<object>>): Promise<object> {

@@ -103,7 +103,7 @@ export interface ActorDefinition<P, Args> {
   /**
    * The function that was passed to `defineActor`.
    *
-   * @internal @released
+   * @released
    */
   readonly setUp: (context: never) => Partial<Hooks> & Handlers<P>
   /** Whether async handlers may overlap. If not, one message is handled at a time. */

@@ -2,6 +2,7 @@
 
 import path from 'node:path'
 import type { ActorRef } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { DiskReserve, type FileSystem, RESERVE_FILE, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { Metadata } from '../../controller/metadata.js'
 import type { RaftPeer, RaftUser } from '../../controller/raft.actor.js'
@@ -37,7 +38,7 @@ export class LocalPeer {
   async start(system: Actors, user: ActorRef<RaftUser>, own: Address): Promise<void> {
     const { directory, identity } = this.#membership
     const first = identity.isFounder ? founding(this.#machine, this.#membership, own) : undefined
-    const url = new URL('../../controller/raft.actor.js', import.meta.url)
+    const url = entryUrl('node-raft')
     this.#ref = await system
       .spawn<typeof import('../../controller/raft.actor.js')>(url, {
         name: PEER_NAME,

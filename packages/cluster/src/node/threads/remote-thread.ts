@@ -1,6 +1,7 @@
 // The main thread's handle for one additional data thread: starts it, forwards to its replicas, and cleans up after it exits.
 
 import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { freeBytes, WalrusError } from '@walrus-log/core'
 import { type Actors, type NodeMachine, pause } from '../../machine.js'
 import type { Address, Route } from '../../net/wire/messages.js'
@@ -106,15 +107,12 @@ export class RemoteThread implements ReplicaHost {
   /** Runs the thread. Once the thread has exited, resolves or rejects with the reason. */
   async #live(main: ActorRef<DataThreadUser>): Promise<string> {
     const { system, args, raft, client, security, onSpawned } = this.#options
-    const ref = await system.spawn<typeof import('./data-thread.actor.js')>(
-      new URL('./data-thread.actor.js', import.meta.url),
-      {
-        name: `data-${this.thread}`,
-        args: { ...args, main, security: security() },
-        mailbox: MAILBOX,
-        supervision: { onFailure: 'stop' },
-      },
-    )
+    const ref = await system.spawn<typeof import('./data-thread.actor.js')>(entryUrl('node-data'), {
+      name: `data-${this.thread}`,
+      args: { ...args, main, security: security() },
+      mailbox: MAILBOX,
+      supervision: { onFailure: 'stop' },
+    })
     this.#ref = ref
     const ended = system.watch(ref)
     onSpawned()

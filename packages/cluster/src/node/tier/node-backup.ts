@@ -289,7 +289,7 @@ function* raftWrites({ fs }: Machine, directory: string): Generator<RaftWrite> {
     for (let offset = readable.offsetFirst; offset < readable.offset; ) {
       const batches = reader.read(offset, readable.offset, PIECE_BYTES, readable)!
       for (const value of valuesOf({ ...batches, bytes: batches.bytes.slice() }).values)
-        yield packr.unpack(value) as RaftWrite
+        yield packr.unpack(value!) as RaftWrite
       offset = batches.next
     }
   } finally {

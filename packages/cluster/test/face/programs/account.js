@@ -1,6 +1,6 @@
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor } from 'walrus-log'
 
-/** @type {import('@walrus-log/actors').JournaledOptions<{ deposit(cents: number): number, balance(): number, onRecords(records: { value: number }[]): void }, number, number, undefined>} */
+/** @type {import('walrus-log').JournaledOptions<{ deposit(cents: number): number, balance(): number, onRecords(records: { value: number }[]): void }, number, number, undefined>} */
 const account = {
   initial: 0,
   apply: (total, cents) => total + cents,

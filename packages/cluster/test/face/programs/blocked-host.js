@@ -1,7 +1,6 @@
 import { readSync } from 'node:fs'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
-import { Cluster } from '#cluster/index.js'
+import { Cluster, Walrus } from 'walrus-log'
 
 // Has a consumer in its main thread and one in a worker. A message from its parent blocks the main thread until its standard input ends.
 const [kind, place] = process.argv.slice(2)

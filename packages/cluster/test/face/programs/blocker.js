@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 // Reports each record's value. The value 3 blocks the thread until the test opens the gate.
 const { handle, topic, options, gate } = workerData

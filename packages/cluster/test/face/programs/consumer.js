@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 // Commits three records, reads two more without committing them, and keeps running.
 const walrus = (await Walrus.attach(workerData.handle)).ref()

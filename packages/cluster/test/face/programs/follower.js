@@ -1,5 +1,5 @@
 import { workerData } from 'node:worker_threads'
-import { Walrus } from '@walrus-log/actors'
+import { Walrus } from 'walrus-log'
 
 const walrus = await Walrus.attach(workerData)
 const events = await walrus.topic('events')

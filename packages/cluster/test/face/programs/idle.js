@@ -1,4 +1,4 @@
-import { Cluster } from '#cluster/index.js'
+import { Cluster } from 'walrus-log'
 
 process.disconnect()
 const walrus = await Cluster.connect(process.argv[2].split(','))

@@ -1,5 +1,4 @@
-import { defineActor } from '@walrus-log/actors'
-import { Cluster } from '#cluster/index.js'
+import { Cluster, defineActor } from 'walrus-log'
 import account from './account.js'
 
 // A consumer commits three records, and reads two more without committing them. A subscription handles the first four records, and hangs on

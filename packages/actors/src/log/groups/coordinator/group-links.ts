@@ -1,5 +1,6 @@
 import { threadId } from 'node:worker_threads'
-import { acceptPorts, newPortName } from '../../../runtime/threads/offered-ports.js'
+import { acceptPorts } from '../../../runtime/threads/offered-ports.js'
+import { newPortName } from '../../../runtime/threads/port-name.js'
 import type { GroupNotice, HostPlace, JoinRequest } from '../../client/group-messages.js'
 
 /** One incarnation of a thread that has consumers. */

@@ -15,8 +15,8 @@ import type { ControlCalls, ForwardedCalls, LocalCalls } from '../../client/call
 import { claimClient, LogClient, openClient } from '../../client/log-client.js'
 import { closedError } from '../../common/errors.js'
 import { isFeatureRequest, type RelayedRequest } from '../../common/queue.js'
+import type { AheadRequest, FillRequest } from '../../pool/read-tasks.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
-import type { AheadRequest, FillRequest } from '../../pool/tasks.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
 
 /** An attached thread's control lanes to the host. */

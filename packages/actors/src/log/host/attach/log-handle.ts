@@ -17,13 +17,13 @@ export interface LogHandle {
   /**
    * The memory that all threads of the log share.
    *
-   * @internal @released
+   * @released
    */
   buffers: SharedBuffers
   /**
    * The thread that opened the log.
    *
-   * @internal @released
+   * @released
    */
   host: HostPlace
 }

@@ -22,6 +22,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
+import { entryUrl, importEntry } from '../../../runtime/entries.js'
 import { loadPart } from '../../../runtime/load-part.js'
 import {
   FORWARDED_TO_OWNER,
@@ -31,7 +32,6 @@ import {
   STORE_OPEN,
 } from '../../../runtime/memory/layout.js'
 import { type Point, SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import { findPlugin } from '../../../runtime/plugins.js'
 import type { EndMark, StoreCalls } from '../../client/calls.js'
 import { claimClient, LogClient, openClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
@@ -50,8 +50,8 @@ import { type ConnectDirectly, DirectLink, type Forwarder } from '../../direct/d
 import type { DirectChannel } from '../../direct/frames.js'
 import { ForwardingThread } from '../../forward/forwarding-thread.js'
 import type { ForwardingCalls } from '../../forward/messages.js'
+import type { AheadRequest, FillReply, FillRequest } from '../../pool/read-tasks.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
-import type { AheadRequest, FillReply, FillRequest } from '../../pool/tasks.js'
 import { answerAttachedThreads } from '../attach/answer-threads.js'
 import { directoryError, waitForLock } from '../log-directory.js'
 import type { HostedLog } from '../log-host.js'
@@ -59,8 +59,6 @@ import { sizeByFiles } from '../stats/topic-stats.js'
 import { directoryOf, type LogLocation, locateLog, openStore } from '../store/store-opening.js'
 import { ForwardingHost, type ForwardingHostOptions } from './forwarding-host.js'
 
-/** Beside the destination's module. */
-const SOCKET_MODULE = 'local-socket.js'
 const TIMEOUT_MS_DEFAULT = 30_000
 /** The calls whose effect can depend on the appends before them. */
 const CHANGES: readonly (keyof ForwardingCalls)[] = [
@@ -79,7 +77,8 @@ const timeoutMsOf = ({ shared }: FilledLogOptions): number =>
   (typeof shared === 'object' && shared.timeoutMs) || TIMEOUT_MS_DEFAULT
 
 export async function hostSharedLog(root: string, given: FilledLogOptions): Promise<HostedLog> {
-  const module = requireShareable(root, given)
+  requireShareable(root, given)
+  const module = entryUrl('shared-destination').href
   const named = await locateLog(root, given)
   await files.mkdir(directoryOf(named), { recursive: true }).catch((cause) => {
     throw directoryError(directoryOf(named), cause)
@@ -115,7 +114,7 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
     openClient(memory, client.client)
     answerAttachedThreads(client, host)
     // Only the main thread connects directly. Another may block while it waits for an acknowledgement, and could then not read it.
-    const [state, connect] = await Promise.all([host.join(), isMainThread && loadConnect(module, directory)])
+    const [state, connect] = await Promise.all([host.join(), isMainThread && loadConnect(directory)])
     // This store only reads offloaded segments.
     if (given.store !== undefined) store = await openStore(location)
     requireSameStore(state, store?.url)
@@ -130,22 +129,19 @@ export async function hostSharedLog(root: string, given: FilledLogOptions): Prom
   }
 }
 
-async function loadConnect(destination: string, directory: string): Promise<ConnectDirectly> {
-  const module = new URL(SOCKET_MODULE, destination).href
-  const socket: { connectDirectly(folder: string): Promise<DirectChannel> } = await loadPart(() => import(module))
+async function loadConnect(directory: string): Promise<ConnectDirectly> {
+  const socket = await loadPart(() =>
+    importEntry<{ connectDirectly(folder: string): Promise<DirectChannel> }>('shared-socket'),
+  )
   return () => socket.connectDirectly(path.join(directory, SHARED_FOLDER))
 }
 
 const refused = (message: string, field = 'shared'): WalrusError =>
   new WalrusError('INVALID_ARGUMENT', message, { field })
 
-/** Returns the URL of the destination's module. */
-function requireShareable(root: string, { writers }: FilledLogOptions): string {
+function requireShareable(root: string, { writers }: FilledLogOptions): void {
   if (isUrl(root)) throw refused('a shared log needs a directory; pass the URL as the option store')
   if (writers === 'inline') throw refused("a shared log cannot have writers: 'inline'; leave one of them out")
-  const found = findPlugin('cluster', 'shared/destination.js')
-  if (found !== undefined) return found
-  throw refused('the code for shared logs is not installed; use the package walrus-log, which includes it')
 }
 
 /** Otherwise the mirror would start, stop or fail whenever the owner changes. Endpoints may differ, as two can lead to one server. */

@@ -10,6 +10,7 @@ import {
   remoteOf,
   WalrusError,
 } from '@walrus-log/core'
+import { entryUrl } from '../../../runtime/entries.js'
 import { KeepAlive } from '../../../runtime/lanes/doorbell.js'
 import { type StartedThread, startThread } from '../../../runtime/threads/start-thread.js'
 import { receiveWarnings } from '../../../runtime/threads/thread-warnings.js'
@@ -22,7 +23,6 @@ import type { LogHandle } from '../attach/log-handle.js'
 import type { Attending, QueueHosting } from './host-queues.js'
 import type { QueueHostCalls, QueueThreadCalls, QueueThreadData } from './queue-messages.js'
 
-const ENTRY = new URL('./queues.actor.js', import.meta.url)
 const RESTART_MS_MIN = 100
 const RESTART_MS_MAX = 5000
 
@@ -77,7 +77,7 @@ export class QueueThread {
 
   async #runThread(): Promise<Error | undefined> {
     const data: QueueThreadData = { handle: this.#handle, isRestart: this.#deaths > 0 }
-    const thread = startThread(ENTRY, { name: 'walrus-queues', data })
+    const thread = startThread(entryUrl('queues'), { name: 'walrus-queues', data })
     this.#thread = thread
     receiveWarnings(thread)
     thread.onMessage((message: CallMessage | AnswerMessage) => {

@@ -12,6 +12,7 @@ import {
   watermarkKey,
   watermarkPositions,
 } from '@walrus-log/core'
+import { entryUrl } from '../../../runtime/entries.js'
 import { KeepAlive } from '../../../runtime/lanes/doorbell.js'
 import {
   HEADER_SCRATCH_AT,
@@ -21,7 +22,6 @@ import {
   STORE_OPEN,
 } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import { bundleOf } from '../../../runtime/threads/bundle.js'
 import { clearInterval, performance, setInterval } from '../../../runtime/timers.js'
 import type { TopicPlace } from '../../client/place.js'
 import { storeFencedError } from '../../common/errors.js'
@@ -55,7 +55,7 @@ class Notices {
     const { port1, port2 } = new MessageChannel()
     this.#port = port1
     for (const notice of this.#opened.values()) port1.postMessage(notice)
-    return { module: bundleOf(new URL('../../commit/store-link.js', import.meta.url)).href, port: port2, buffers }
+    return { module: entryUrl('store-link').href, port: port2, buffers }
   }
 
   post(notice: LogNotice): void {

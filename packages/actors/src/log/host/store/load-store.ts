@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
+import { importEntry } from '../../../runtime/entries.js'
 import { loadPart } from '../../../runtime/load-part.js'
-import { findPlugin } from '../../../runtime/plugins.js'
 import type { StoreModule } from '../../common/store.js'
 
 /** Simulations set this to a store that uses no threads. */
@@ -12,12 +12,6 @@ export function loadStore(): Promise<StoreModule> {
     // Bun's `receiveMessageOnPort` does not work on a `BroadcastChannel`, which cold reads need.
     if ('bun' in process.versions)
       throw new WalrusError('INVALID_ARGUMENT', 'Bun cannot read from an object store; use Node', { field: 'store' })
-    const entry = findPlugin('store', 'index.js')
-    if (entry !== undefined) return import(entry)
-    throw new WalrusError(
-      'INVALID_ARGUMENT',
-      'the code for object stores is not installed; use the package walrus-log, which includes it',
-      { field: 'store' },
-    )
+    return importEntry<StoreModule>('store')
   })
 }
