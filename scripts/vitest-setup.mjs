@@ -8,7 +8,8 @@ import { shareS3Server } from './tools/s3-server.mjs'
  * @param {import('vitest/node').TestProject} project
  */
 export default async function setup(project) {
-  await prepare()
+  // A test that reads the published types builds them itself. The long tiers do so first, so that no test waits for them.
+  await prepare({ withTypes: !['', 'quick'].includes(process.env['WALRUS_TEST_TIER'] ?? '') })
   project.onTestsRerun(() => prepare())
   // If this variable is set, Node 20 reads all certificates at startup, which triples the startup time. No test needs them.
   delete process.env['NODE_EXTRA_CA_CERTS']

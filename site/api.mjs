@@ -5,10 +5,11 @@ import { join } from 'node:path'
 import Slugger from 'github-slugger'
 import { Application, Comment, Context, Converter, ReflectionKind, TypeScript as ts } from 'typedoc'
 import { MarkdownTheme, MarkdownThemeContext } from 'typedoc-plugin-markdown'
+import { INTERNAL, MODULE_TYPES, modulePaths } from '../scripts/build/declarations.mjs'
 import { cache, root } from './files.mjs'
 
 /**
- * The areas, in the order shown. A declaration belongs to the first that matches `FILE#NAME`, with its file below dist/types, or else to the log.
+ * The areas, in the order shown. A declaration belongs to the first that matches `FILE#NAME`, with its file as `PACKAGE/PATH`, or else to the log.
  *
  * @type {{ title: string, pattern?: RegExp }[]}
  */
@@ -21,7 +22,7 @@ const AREAS = [
   { title: 'Actors', pattern: /^actors\/(system|runtime|subscription)\/(?!tracing)/ },
   { title: 'Journaled actors', pattern: /^actors\/journal\// },
   { title: 'Entities', pattern: /^actors\/entities\// },
-  { title: 'Cluster', pattern: /^cluster\/(?!ingest)|#(Cluster|Tls)/ },
+  { title: 'Cluster', pattern: /^cluster\/(?!.*#ingest)|#(Cluster|Tls)/ },
   { title: 'Object stores', pattern: /#Store/ },
   { title: 'Kafka listener', pattern: /^kafka\// },
   { title: 'Ingesting files', pattern: /ingest/ },
@@ -30,10 +31,8 @@ const AREAS = [
   { title: 'Testing', pattern: /^actors\/testkit\// },
 ]
 
-/** How scripts/build/assemble.mjs marks what is published only for the package's own use. */
-const INTERNAL = 'Internal to walrus-log'
-
-const ENTRY = join(root, 'dist/index.d.ts').replaceAll('\\', '/')
+/** The declarations before they are rolled up, whose files tell their areas. */
+const ENTRY = join(root, MODULE_TYPES, 'entry/src/index.d.ts').replaceAll('\\', '/')
 const generated = join(cache, 'typedoc')
 
 /** @param {ts.Symbol} symbol */
@@ -82,7 +81,14 @@ class PlainTheme extends MarkdownTheme {
 }
 
 async function startTypeDoc() {
-  const compilerOptions = { module: 'nodenext', target: 'esnext', types: ['node'], strict: true, skipLibCheck: true }
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'esnext',
+    types: ['node'],
+    strict: true,
+    skipLibCheck: true,
+    paths: modulePaths(root),
+  }
   const app = await Application.bootstrapWithPlugins(
     {
       entryPoints: [ENTRY],
@@ -203,7 +209,11 @@ export async function generateApi(problems) {
   app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, declaration) => {
     const symbol = context.getSymbolFromReflection(declaration)
     if (symbol && isInternal(symbol)) hidden.push(declaration)
-    const file = symbol?.declarations?.[0].getSourceFile().fileName.split('dist/types/').at(-1)
+    const file = symbol?.declarations?.[0]
+      .getSourceFile()
+      .fileName.split(`${MODULE_TYPES}/`)
+      .at(-1)
+      .replace('/src/', '/')
     areaOf.set(declaration, AREAS.find(({ pattern }) => pattern?.test(`${file}#${declaration.name}`)) ?? AREAS[0])
   })
   // Note the exports before the plugin adds the unexported types, which may have the same names.
@@ -225,7 +235,7 @@ export async function generateApi(problems) {
     -1,
   )
   const project = await app.convert()
-  if (!project) throw new Error('TypeDoc could not read dist/index.d.ts; see its errors above')
+  if (!project) throw new Error('TypeDoc could not read the declarations; see its errors above')
 
   const pathOf = new Map()
   app.renderer.on('endPage', ({ model, url }) => pathOf.set(model, `api/${url}`))

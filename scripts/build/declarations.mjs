@@ -3,6 +3,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
+import { filesIn } from './transpile.mjs'
 
 /** Where packages/entry/tsconfig.published.json puts the declarations of each module, without their `@internal` members. */
 export const MODULE_TYPES = 'packages/entry/.cache/types'
@@ -53,38 +54,35 @@ export const modulePaths = (root) => ({
   '@walrus-log/*': [join(root, MODULE_TYPES, '*/src/index.d.ts')],
 })
 
-/**
- * API Extractor drops `declare module`, with which walrus.ts adds `walrus` to the contexts of actors and jobs. In one file, an interface is
- * extended by declaring it again.
- *
- * @param {string} module the declarations of walrus.ts
- * @param {string} rolledUp
- */
-function augmentationsOf(module, rolledUp) {
-  const found = [...module.matchAll(/^declare module .*\n {4}(interface (\w+) [\s\S]*?)^\}/gm)]
-  if (found.length === 0) throw new Error('walrus.d.ts no longer extends the contexts')
-  return found.map(([, declaration, name]) => {
-    const modifiers = new RegExp(`^((?:export )?declare )interface ${name} `, 'm').exec(rolledUp)?.[1]
-    if (modifiers === undefined) throw new Error(`${name} is not among the public types`)
-    return modifiers + declaration.replaceAll('\n    ', '\n')
-  })
-}
+/** Matches a `declare module`, with which walrus.ts adds `walrus` to the contexts of actors and jobs. */
+const AUGMENTATION = /^declare module .*\n {4}(interface (\w+) [\s\S]*?)^\}/gm
 
 /** @param {string} root @param {(commandArguments: string[]) => Promise<void>} tsc */
 export async function rollUp(root, tsc) {
   const modules = join(root, MODULE_TYPES)
   rmSync(modules, { recursive: true, force: true })
   await tsc(['-p', join(root, 'packages/entry/tsconfig.published.json')])
+  for (const file of filesIn(modules).filter((name) => name.endsWith('.d.ts'))) {
+    const text = readFileSync(join(modules, file), 'utf8')
+    writeFileSync(
+      join(modules, file),
+      text.replaceAll('@released', `@deprecated ${INTERNAL}, and may change in any release.`),
+    )
+  }
+
+  // API Extractor leaves out an interface that another module extends. So it runs without the extensions, which then declare it again.
+  const walrus = join(modules, 'actors/src/walrus/walrus.d.ts')
+  const augmented = readFileSync(walrus, 'utf8')
+  writeFileSync(walrus, augmented.replace(AUGMENTATION, ''))
   const file = join(modules, 'rolled-up.d.ts')
   const output = { bundledPackages: ['@walrus-log/*'], dtsRollup: { enabled: true, untrimmedFilePath: file } }
   extract(root, join(modules, 'entry/src/index.d.ts'), output, { paths: modulePaths(root) })
-  const rolledUp = readFileSync(file, 'utf8')
-  const augmentations = augmentationsOf(readFileSync(join(modules, 'actors/src/walrus/walrus.d.ts'), 'utf8'), rolledUp)
-  const text = [rolledUp, ...augmentations].join('\n')
-  // ESM and CommonJS share one library, and so one set of types. They are CommonJS, as TypeScript before 5.8 cannot require ESM types.
-  writeFileSync(
-    join(root, 'dist/index.d.cts'),
-    text.replaceAll('@released', `@deprecated ${INTERNAL}, and may change in any release.`),
+  writeFileSync(walrus, augmented)
+  const extensions = [...augmented.matchAll(AUGMENTATION)].map(
+    ([, body]) => `declare ${body.replaceAll('\n    ', '\n')}`,
   )
+
+  // ESM and CommonJS share one library, and so one set of types. They are CommonJS, as TypeScript before 5.8 cannot require ESM types.
+  writeFileSync(join(root, 'dist/index.d.cts'), [readFileSync(file, 'utf8'), ...extensions].join('\n'))
   writeFileSync(join(root, 'dist/index.d.ts'), "export * from './index.cjs'\n")
 }

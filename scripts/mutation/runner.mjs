@@ -75,9 +75,7 @@ export function stopWorkers(keys = [...workers.keys()]) {
 export function run(tree, job, request, limitMs = RUN_MS_MAX) {
   const kind = 'story' in request ? 'seeds' : 'tests'
   const key = `${tree} ${job} ${kind}`
-  // As under Vitest, a simulation needs the unbundled modules of actors.
-  const execArgv = kind === 'seeds' ? ['--conditions=development'] : []
-  const options = { cwd: tree, env: { ...process.env, TMPDIR: scratch }, execArgv, detached: true, silent: true }
+  const options = { cwd: tree, env: { ...process.env, TMPDIR: scratch }, execArgv: [], detached: true, silent: true }
   const running = workers.get(key)
   const worker = running?.connected ? running : fork(new URL('worker.mjs', import.meta.url), [kind], options)
   workers.set(key, worker)

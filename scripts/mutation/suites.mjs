@@ -1,11 +1,12 @@
 // The three suites. Each copies the tree, runs the tests it needs without a mutant, and returns how to try one mutant.
 
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join, relative } from 'node:path'
 import { promisify } from 'node:util'
 import { bundle } from '../build/bundle.mjs'
-import { cacheDirectory, commandFile, readJson } from '../prepare.mjs'
+import { transpile } from '../build/transpile.mjs'
+import { cacheDirectory, commandFile, packageFolders, readJson, root } from '../prepare.mjs'
 import { withSwitches } from './find-mutants.mjs'
 import { copyTree, failureOf, inParallel, judge, log, passingMs, run } from './runner.mjs'
 
@@ -33,18 +34,17 @@ const THOROUGH = { ...USUAL, WALRUS_TORTURE_SEEDS: '300', WALRUS_TORTURE_FROM: '
 /** A generous time for one seed. */
 const SEED_MS = 10_000
 
-/** A missing bundle makes all of them out of date. @param {string} tree */
-function rebundle(tree) {
-  rmSync(join(tree, 'packages/core/dist/index.bundle.js'), { force: true })
-  return bundle(tree)
-}
-
 /** A copy of the tree in which WALRUS_MUTANT turns on one of the entries. @param {string} name @param {Entry[]} entries */
 async function treeWithSwitches(name, entries) {
   const tree = copyTree(name)
   const mutants = entries.flatMap(({ places, number }) => places.map((place) => ({ ...place, number })))
-  for (const [path, text] of withSwitches(mutants)) writeFileSync(join(tree, path), text)
-  await rebundle(tree)
+  // The rules quote the compiled modules, so the bundle takes these in place of their sources.
+  const bySource = new Map()
+  for (const [path, text] of withSwitches(mutants)) {
+    writeFileSync(join(tree, path), text)
+    bySource.set(join(tree, path.replace('/dist/', '/src/').replace(/js$/, 'ts')), text)
+  }
+  await bundle(tree, [{ name: 'mutants', load: (id) => bySource.get(id) }])
   return tree
 }
 
@@ -142,15 +142,13 @@ export async function museum(entries, { jobs }) {
   /** One incremental build takes the last patch out and puts the next one in. @param {string} cwd @param {string} [patch] */
   async function applyOnly(cwd, patch) {
     const exec = (/** @type {string[]} */ ...[file, ...args]) => promisify(execFile)(file, args, { cwd })
-    const patches = [applied.get(cwd), patch].flatMap((file) => (file === undefined ? [] : readFileSync(file, 'utf8')))
-    const changed = new Set(['packages/actors', ...(patches.join('\n').match(/(?<=^\+\+\+ b\/)packages\/\w+/gm) ?? [])])
     for (const args of [['-R', applied.get(cwd)], [patch]])
       if (!args.includes(undefined)) await exec('git', 'apply', '-C2', ...args.map(String))
     applied.set(cwd, patch)
-    await exec(process.execPath, commandFile('typescript', 'tsc'), '-b', ...changed).catch((error) => {
-      throw new Error(`does not compile: ${error.stdout}`)
-    })
-    await rebundle(cwd)
+    const tsc = async (/** @type {string[]} */ args) =>
+      void (await exec(process.execPath, commandFile('typescript', 'tsc'), ...args))
+    for (const folder of packageFolders()) await transpile(join(cwd, relative(root, folder)), 0, tsc)
+    await bundle(cwd)
   }
   await Promise.all(trees.map((tree) => applyOnly(tree)))
   const baselineOf = await runBaselines(testsOf(entries), trees)

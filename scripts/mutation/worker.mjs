@@ -77,9 +77,12 @@ async function seedRunner() {
   const { build } = await import('rolldown')
   const dir = resolve(`packages/cluster/dist/stories-${process.pid}`)
   /** A `#` name resolves only inside its own package. @param {string} id */
-  const paths = (id) => id.replace(/^#(actors|store)/, (_, name) => pathToFileURL(`packages/${name}/dist`).href)
+  const paths = (id) =>
+    id
+      .replace('#actors/index.js', 'walrus-log')
+      .replace(/^#(actors|store)/, (_, name) => pathToFileURL(`packages/${name}/dist`).href)
   const input = Object.fromEntries(Object.entries(STORIES).map(([name, [file]]) => [name, resolve('packages', file)]))
-  const [external, transform] = [[/^#/, /^@walrus-log\//], { target: 'es2022' }]
+  const [external, transform] = [[/^#/, /^@?walrus-log/], { target: 'es2022' }]
   await build({ input, platform: 'node', external, transform, tsconfig: false, output: { dir, paths } })
   /** @type {any} */
   const classes = {}

@@ -4,7 +4,7 @@ import { importProblems } from '../check-imports.mjs'
 const RULES = {
   core: { '.': '' },
   lower: { '.': '' },
-  app: { low: '', 'low/inner': 'low', side: '@lower', high: 'low/** plugin:upper', 'low/{main,start}.ts': '**' },
+  app: { low: '', 'low/inner': 'low', side: '@lower', high: 'low/**', 'low/{main,start}.ts': '**' },
   upper: { '.': '@app' },
 }
 const FILES = ['low/a', 'low/main', 'low/start', 'low/inner/a', 'side/a', 'high/a']
@@ -65,13 +65,9 @@ it.each([
 })
 
 it.each([
-  ['high/a', "findPlugin('upper', 'index.js')", undefined],
-  ['high/a', "findPlugin('upper', 'gone.js')", 'has no source'],
-  ['high/a', "findPlugin('upper', module)", 'has no source'],
-  ['low/a', "findPlugin('upper', 'index.js')", 'does not list'],
   ['low/a', "new URL('./start.js', import.meta.url)", undefined],
   ['high/a', "const paths = ['../../../upper/dist/index.js']", 'outside the package'],
-])('only a listed plugin leads out of a package: %s, %s', (file, text, reason) => {
+])('no path leads out of a package: %s, %s', (file, text, reason) => {
   expect(problemsOf(file, text)).toEqual(reason === undefined ? [] : [expect.stringContaining(reason)])
 })
 

@@ -1,57 +1,61 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { argumentsOf } from '../bench/starts.mjs'
+import { planChunks, requireNoCycle } from '../build/chunks.mjs'
+import { root } from '../prepare.mjs'
 
-const dist = new URL('../../dist/', import.meta.url)
-
-/** The files that the main thread compiles to import the package and run `code`. */
-function loadedBy(code: string): URL[] {
+/** The package's files that a start compiles, once for each thread that does. V8 writes each thread's list when the thread ends. */
+function loadedBy(start: string): URL[] {
   const directory = mkdtempSync(join(tmpdir(), 'walrus-scripts-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-  const program = `
-    const [directory, loaded] = [${JSON.stringify(directory)}, new Set()]
-    const session = new (require('node:inspector').Session)()
-    session.connect()
-    session.on('Debugger.scriptParsed', ({ params: { url } }) => url.startsWith('file:') && loaded.add(url))
-    session.post('Debugger.enable')
-    import(${JSON.stringify(new URL('index.js', dist))}).then(async ({ Walrus, ActorSystem }) => {
-      ${code}
-      console.log(JSON.stringify([...loaded]))
-    })`
-  const urls: string[] = JSON.parse(execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' }))
-  return urls.map((url) => new URL(url))
+  const lists = join(directory, 'lists')
+  const env = { ...process.env, NODE_V8_COVERAGE: lists }
+  execFileSync(process.execPath, argumentsOf(root, start, join(directory, 'data')), { env })
+  const scripts = readdirSync(lists).flatMap((file) => JSON.parse(readFileSync(join(lists, file), 'utf8')).result)
+  return scripts
+    .filter(({ url }) => /^file:.*\/dist\/(index|lib\/|command\/)/.test(url) && !url.includes('/.pnpm/'))
+    .map(({ url }) => new URL(url))
 }
 
-const appendOne = (options: string): string =>
-  `await (await (await Walrus.open(directory, ${options})).topic('t', { codec: 'json' })).append(1)`
-
-// A start takes time in proportion to both counts. Before you raise a budget, see CHUNKS and CORE_PARTS in scripts/build/bundle.mjs.
+// A start takes time in proportion to both counts. Before you raise a budget, run `npm run bench starts`, and see scripts/build/chunks.mjs.
 it.each([
-  ['importing the package', 4, 530, ''],
-  ['starting an actor system', 7, 650, 'await ActorSystem.start()'],
-  ['the first append', 10, 1425, appendOne('{}')],
-  ['the first inline append', 13, 1600, appendOne("{ writers: 'inline' }")],
-])('%s loads at most %i files and %i KB', (_, filesMax, kilobytesMax, code) => {
-  const files = loadedBy(code)
+  ['import', 5, 510],
+  ['an actor system', 9, 610],
+  ['the first append', 20, 1880],
+  ['the first inline append', 26, 1710],
+  ["a shared log's first job", 64, 3950],
+  ['walrus --version', 16, 800],
+])('%s loads at most %i files and %i KB', (start, filesMax, kilobytesMax) => {
+  const files = loadedBy(start)
+  expect(files.length).toBeGreaterThan(2)
   expect(files.length, files.join('\n')).toBeLessThanOrEqual(filesMax)
   expect(files.reduce((bytes, file) => bytes + statSync(file).size, 0) / 1000).toBeLessThanOrEqual(kilobytesMax)
 })
 
-it('in a checkout too, the other packages load the bundle of actors', () => {
-  const entries = ['cluster/dist/node/run-node.js', 'cluster/dist/shared/destination.js', 'kafka/dist/index.js']
-  const imports = entries.map((entry) => `await import('${new URL(`../packages/${entry}`, dist)}')`)
-  const modules = loadedBy(imports.join('\n')).flatMap(({ href }) => href.split('/packages/actors/dist/').slice(1))
-  expect(modules.filter((module) => !existsSync(new URL(`actors/${module}`, dist)))).toEqual([])
+it('a small module joins a larger chunk, unless other starts would then load a library for it', () => {
+  const plan = (smallImports: string[]) => {
+    const imports: Record<string, string[]> = { a: ['common', 'small'], b: ['common'], small: smallImports }
+    const bytes: Record<string, number> = { a: 1e6, b: 1e6, common: 1e6, small: 10 }
+    const starts = [['a'], ['b'], ['common', 'small']].map((modules) => ({ weight: 1, modules }))
+    const chunks = planChunks(
+      starts,
+      (id) => imports[id] ?? [],
+      (id) => bytes[id],
+    )
+    return chunks.map((modules) => modules.map(({ id }) => id).join(' ')).sort()
+  }
+  expect(plan([])).toEqual(['a', 'b', 'common small'])
+  expect(plan(['library'])).toEqual(['a', 'b', 'common', 'small'])
 })
 
-it('the parts of core share one copy of each export', async () => {
-  const whole = await import(new URL('core/index.bundle.js', dist).href)
-  const parts = readdirSync(new URL('core', dist)).sort()
-  expect(parts).toEqual(['base', 'client', 'index', 'writer'].map((part) => `${part}.bundle.js`))
-  for (const part of parts) {
-    const exported = await import(new URL(`core/${part}`, dist).href)
-    expect(Object.keys(exported).filter((name) => name in whole && exported[name] !== whole[name])).toEqual([])
-  }
+it('chunks that import each other fail the build', () => {
+  const chunks = (last: string) => [
+    { fileName: 'a', imports: ['b'] },
+    { fileName: 'b', imports: [last] },
+  ]
+  expect(() => requireNoCycle(chunks('node:fs'))).not.toThrow()
+  expect(() => requireNoCycle(chunks('a'))).toThrow('a, b')
 })

@@ -7,7 +7,6 @@ const DIST = fileURLToPath(new URL('../../dist', import.meta.url))
 const RELATIVE_IMPORT = /\b(?:from |import |import\()["'](\.\.?\/[^"']+)["']/g
 const COMMENT_LINE = /^\s*(\/\/|\/?\*).*$/gm
 
-// Other tests run on the workspace's packages, which have modules that the published package leaves out.
 test('the published package has every file that its modules import', () => {
   const imports = readdirSync(DIST, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.js'))

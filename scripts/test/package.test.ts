@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -8,6 +9,7 @@ import {
   realpathSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -19,7 +21,7 @@ import { rolldown } from 'rolldown'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import ts from '../../packages/actors/node_modules/typescript-5.4/lib/typescript.js'
 import { npmCommand } from '../npm.mjs'
-import { packageFolders, readJson, root } from '../prepare.mjs'
+import { commandFile, packageFolders, prepare, readJson, root } from '../prepare.mjs'
 import { deadLinksOf } from './links.js'
 
 /** A temporary project with the `npm pack` tarball installed. Its dependencies are symlinked from ours, so no registry is needed. */
@@ -29,10 +31,13 @@ const installed = join(app, 'node_modules/walrus-log')
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { cwd: app, encoding: 'utf8' })
 const write = (file: string, text: string): void => writeFileSync(join(app, file), text)
 
-beforeAll(() => {
+let tarball = ''
+
+beforeAll(async () => {
+  await prepare({ withTypes: true })
   const packed = ['pack', '--ignore-scripts', '--pack-destination', app]
   execFileSync(...npmCommand('npm', packed), { cwd: root, stdio: 'ignore' })
-  const [tarball] = readdirSync(app)
+  tarball = readdirSync(app)[0]
   execFileSync('tar', ['-xzf', tarball], { cwd: app })
   mkdirSync(dirname(installed), { recursive: true })
   renameSync(join(app, 'package'), installed)
@@ -86,18 +91,32 @@ it('every link in the packaged docs points to a packaged file, and every import 
   expect(types.filter((name) => !declared.includes(name))).toEqual([])
 })
 
-it('every import in the type declarations resolves to a packaged file', () => {
-  const files = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.d.ts'))
-    .map((file) => join(installed, 'dist', file))
-  const imported = files.flatMap((file) =>
-    ts
-      .preProcessFile(readFileSync(file, 'utf8'))
-      .importedFiles.filter(({ fileName }) => fileName.startsWith('.'))
-      .map(({ fileName }) => join(dirname(file), fileName.replace(/\.js$/, '.d.ts'))),
+it('dist has at most 300 files and 7 MB, and names the libraries that it includes', () => {
+  const entries = readdirSync(join(installed, 'dist'), { recursive: true, withFileTypes: true })
+  const sizes = entries
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => statSync(join(parentPath, name)).size)
+  expect(sizes.length).toBeLessThanOrEqual(300)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(7_000_000)
+  const notices = readFileSync(join(installed, 'dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
+  const names = notices.match(/(?<=^== )\S+(?= \d+\.\d+\.\d+ )/gm)
+  expect(names).toEqual(['@dagrejs/dagre', 'msgpackr', 'preact', 'uplot', 'zod'])
+  expect(names?.filter((name) => existsSync(join(app, 'node_modules', name)))).toEqual([])
+})
+
+it('arethetypeswrong finds no problem in the tarball', () => {
+  const command = [commandFile('@arethetypeswrong/cli', 'attw'), tarball, '--no-definitely-typed']
+  const { status, stdout } = spawnSync(process.execPath, command, { cwd: app, encoding: 'utf8' })
+  expect(status, stdout).toBe(0)
+  expect(stdout).toContain('No problems found')
+})
+
+it('a stack trace names the functions and classes of the package', () => {
+  const program =
+    "await (await import('walrus-log')).Walrus.open('./data', { writers: 7 }).catch(({ stack }) => console.log(stack))"
+  expect(run('--input-type=module', '-e', program)).toMatch(
+    / at checkOptions \(.*\n(.*\n)* +at (async )?(Walrus|Function)\.open /,
   )
-  expect(imported.length).toBeGreaterThan(100)
-  expect(imported.filter((file) => !files.includes(file))).toEqual([])
 })
 
 it('a program that imports or requires the package can write and read a log, using every kind of thread', () => {
@@ -158,12 +177,9 @@ it('a program that imports or requires the package serves a log to KafkaJS', () 
   expect(run('kafka.cjs')).toBe('2 0\n')
 })
 
-it('the package exports everything from actors, and importing it does not load the cluster code', async () => {
-  const command = join(installed, 'dist/cluster')
-  renameSync(command, `${command}.away`)
+it('the package exports everything from actors, and the lazy entries of the other packages', async () => {
   const names = run('--input-type=module', '-e', "console.log(JSON.stringify(Object.keys(await import('walrus-log'))))")
-  renameSync(`${command}.away`, command)
-  const actors = await import(pathToFileURL(join(root, 'packages/actors/dist/bundle/index.js')).href)
+  const actors = await import(pathToFileURL(join(root, 'packages/actors/dist/index.js')).href)
   const consoleExports = ['consoleFetchHandler', 'consoleHandler', 'findKey', 'listenConsole', 'searchTopic']
   expect(JSON.parse(names)).toEqual(
     [...Object.keys(actors), 'Cluster', 'ingest', 'listenKafka', ...consoleExports].sort(),
@@ -221,9 +237,15 @@ it.each([
   },
 )
 
-it('the type declarations compile without skipLibCheck, from both ESM and CommonJS', () => {
+it.each([
+  ['5.4', 'packages/actors/node_modules/typescript-5.4'],
+  ['7', 'node_modules/typescript'],
+])('TypeScript %s compiles the declarations without skipLibCheck, from both ESM and CommonJS', (_, folder) => {
+  const program = `export * from 'walrus-log'
+    import type { ActorContext, Walrus, WorkContext } from 'walrus-log'
+    export const logsOf = (actor: ActorContext<object, void>, job: WorkContext): Walrus[] => [actor.walrus, job.walrus]`
   const files = ['all.mts', 'all.cts']
-  for (const file of files) write(file, "export * from 'walrus-log'\n")
+  for (const file of files) write(file, program)
   const compilerOptions = {
     module: 'nodenext',
     target: 'es2022',
@@ -234,7 +256,7 @@ it('the type declarations compile without skipLibCheck, from both ESM and Common
     noEmit: true,
   }
   write('all.json', JSON.stringify({ compilerOptions, files }))
-  const tsc = join(root, 'node_modules/typescript/bin/tsc')
+  const tsc = join(root, folder, 'bin/tsc')
   const { status, stdout } = spawnSync(process.execPath, [tsc, '-p', 'all.json'], { cwd: app, encoding: 'utf8' })
   expect({ status, stdout }).toEqual({ status: 0, stdout: '' })
 })

@@ -7,7 +7,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
-import { readJson, root } from '../prepare.mjs'
+import { prepare, readJson, root } from '../prepare.mjs'
 import { fetchNode } from '../tools/fetch-node.mjs'
 
 const NO_TELEMETRY = {
@@ -31,6 +31,7 @@ const npm = (cwd: string, ...args: string[]) =>
 
 /** Returns the path of the tarball. */
 export async function pack(directory: string): Promise<string> {
+  await prepare({ withTypes: true })
   const { stdout } = await npm(root, 'pack', '--ignore-scripts', '--pack-destination', directory)
   return join(directory, stdout.trim().split('\n').at(-1)!)
 }

@@ -221,7 +221,8 @@ describe('listenConsole', () => {
     const program = `import { readFileSync } from 'node:fs'
       import { register } from 'node:module'
       register('./hooks.mjs', import.meta.url)
-      const loaded = () => readFileSync('loaded', 'utf8').match(/(?<=\\/dist\\/console\\/).*/g)
+      const sources = () => readFileSync('loaded', 'utf8').match(/^file:.*\\/dist\\/lib\\/.*/gm).map((url) => readFileSync(new URL(url)))
+      const loaded = () => sources().join().match(/function (serveConsole|operationOf|matcherOf)\\b/g)
       const { listenConsole, Walrus } = await import(${JSON.stringify(new URL('../../../dist/index.js', import.meta.url))})
       const walrus = await Walrus.open('data', { writers: 'inline' })
       const before = loaded()
@@ -235,7 +236,7 @@ describe('listenConsole', () => {
     onTestFinished(() => void running.child.kill('SIGKILL'))
     const { before, after } = JSON.parse((await running).stdout)
     expect(before).toBeNull()
-    expect(after).toContain('server/listen.js')
+    expect(after).toContain('function serveConsole')
     expect(existsSync(path.join(cwd, 'data/default/.console'))).toBe(false)
   })
 })

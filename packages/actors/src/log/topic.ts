@@ -95,6 +95,7 @@ export class Topic<Value = unknown> {
   readonly #access: TopicAccess
   #default: Producer<Value> | undefined
 
+  /** @internal */
   constructor(client: LogClient, place: TopicPlace, access: TopicAccess) {
     this.name = place.config.name
     this.#client = client

@@ -37,13 +37,13 @@ export class ActorSystem {
   readonly #role: SystemRole
   #isHeld = false
 
-  /**
-   * See `start` and `attach`.
-   *
-   * @internal
-   */
-  constructor(role: SystemRole) {
+  private constructor(role: SystemRole) {
     this.#role = role
+  }
+
+  /** @internal */
+  static of(role: SystemRole): ActorSystem {
+    return new ActorSystem(role)
   }
 
   /** Starts an actor system without a log. `Walrus.open` starts one with its log. Rejects with `INVALID_ARGUMENT`. */

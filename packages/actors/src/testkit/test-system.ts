@@ -119,7 +119,11 @@ export class TestSystem {
     return this.#nowMs
   }
 
+  /** @internal */
+  kernel(thread?: number): Kernel
   /** @released */
+  // biome-ignore lint/suspicious/noExplicitAny: the kernel's types are not published.
+  kernel(thread?: number): any
   kernel(thread = 0): Kernel {
     const found = this.#threads.get(thread)
     if (found !== undefined) return found.kernel

@@ -20,7 +20,7 @@ export class LogActors {
     this.handle = handle
     this.#attach = attach
     this.#host = host
-    if (host !== undefined) this.#system = Promise.resolve(new ActorSystem(host))
+    if (host !== undefined) this.#system = Promise.resolve(ActorSystem.of(host))
   }
 
   /** Creates the view for the thread that opened the log. That thread owns `host`. */

@@ -41,14 +41,14 @@ const editor = ts.createLanguageService({
 
 const textOf = ({ start = 0, length = 0 }: ts.Diagnostic): string => program.slice(start, start + length)
 
-test('the published declarations contain nothing marked @internal', () => {
-  const files = fs
-    .readdirSync(declarations, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.d.ts'))
-  expect(files.length).toBeGreaterThan(100)
-  expect(files.filter((name) => fs.readFileSync(path.join(declarations, name), 'utf8').includes('@internal'))).toEqual(
-    [],
-  )
+test('the published declarations import only from Node, and have no internal tag or type', () => {
+  const text = fs.readFileSync(declarations, 'utf8')
+  expect(
+    text
+      .match(/(?<=^import .* from ')[^']+|(?<=^[^*]*\bimport\(['"])[^'"]+/gm)
+      ?.filter((name) => !/^(node:|comlink$)/.test(name)),
+  ).toEqual([])
+  expect(text.match(/@internal|@released|declare \w+ (LogClient|SharedMemory|Kernel|Region)\b/g)).toBeNull()
 })
 
 test('a program cannot use internal members, and stripping them from the declarations has not loosened other types', () => {

@@ -1,9 +1,10 @@
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript-5.4'
+import { prepare } from '../../../../scripts/prepare.mjs'
 
 /** A public member of `walrus-log`, as TypeScript finds it in the published declarations. */
 export interface Member {
-  /** File and path, such as `actors/log/common/options.d.ts: ReadOptions.from`. */
+  /** The path, such as `ReadOptions.from`. */
   place: string
   /** The doc comment. */
   sentence: string
@@ -18,7 +19,9 @@ export interface Member {
 }
 
 export const entry = fileURLToPath(new URL('../../../../dist/index.d.ts', import.meta.url))
-export const declarations = fileURLToPath(new URL('../../../../dist/types/', import.meta.url))
+export const declarations = fileURLToPath(new URL('../../../../dist/index.d.cts', import.meta.url))
+
+await prepare({ withTypes: true })
 
 export const options: ts.CompilerOptions = {
   strict: true,
@@ -62,7 +65,7 @@ export function publishedMembers(): Member[] {
     const known = members.get(declaration)
     if (known !== undefined) return known
     const member = {
-      place: `${fileOf(declaration).slice(declarations.length)}: ${owner}${owner && '.'}${symbol.name}`,
+      place: `${owner}${owner && '.'}${symbol.name}`,
       owner,
       name: symbol.name,
       sentence: ts.displayPartsToString(symbol.getDocumentationComment(checker)),

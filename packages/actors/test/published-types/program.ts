@@ -10,7 +10,7 @@ import {
   type TransformOptions,
   Walrus,
   wrapRemote,
-} from '@walrus-log/actors'
+} from 'walrus-log'
 
 // This file never runs. `npm run types` compiles it, which also checks all of the package's declarations.
 

@@ -80,10 +80,8 @@ test('a stage whose output is deleted rejects, and its next run continues at the
   expect((await valuesOf(invoices)).sort((one, other) => one - other)).toEqual(numbers(40))
 })
 
-test.each(['../../dist/bundle/index.js', '../../../../dist/index.js'])(
-  'a program without transactions loads none of their code (%s)',
-  (entry) => {
-    const program = `
+test('a program without transactions loads none of their code', () => {
+  const program = `
       const loaded = new Set()
       const session = new (require('node:inspector').Session)()
       session.connect()
@@ -92,7 +90,7 @@ test.each(['../../dist/bundle/index.js', '../../../../dist/index.js'])(
         for (const [, name] of source.matchAll(/(TransactionCoordinator|PendingRecords|TransformOutput) (= class )?\\{/g)) loaded.add(name)
       })
       session.post('Debugger.enable')
-      import(${JSON.stringify(new URL(entry, import.meta.url))}).then(async ({ Walrus }) => {
+      import(${JSON.stringify(new URL('../../../../dist/index.js', import.meta.url))}).then(async ({ Walrus }) => {
         const walrus = await Walrus.open(${JSON.stringify(temporaryDirectory())})
         const topic = await walrus.topic('t', { codec: 'json' })
         await topic.producer().append(1)
@@ -102,10 +100,9 @@ test.each(['../../dist/bundle/index.js', '../../../../dist/index.js'])(
         console.log([...loaded].sort().join())
         await walrus.close()
       })`
-    const output = execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' })
-    expect(output).toBe('\nPendingRecords,TransactionCoordinator,TransformOutput\n')
-  },
-)
+  const output = execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' })
+  expect(output).toBe('\nPendingRecords,TransactionCoordinator,TransformOutput\n')
+})
 
 describe('the test kit', () => {
   test('runs transactions and stages without moving its clock, and ends without a pending timer', () =>

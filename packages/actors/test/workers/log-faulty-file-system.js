@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import path from 'node:path'
 import { getEnvironmentData, isMainThread, workerData } from 'node:worker_threads'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 // Wraps the real file system, and fails, blocks or dies at a chosen call in a writer's threads. It is controlled through shared memory (see
 // `faults.ts`), because tests cannot otherwise reach those threads.

@@ -1,6 +1,6 @@
 import fs from 'node:fs'
 import path from 'node:path'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 // The real file system, with faults in the segments of one topic. Files in the log's root control it, so it works in any thread or process.
 //

@@ -3,9 +3,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
-const PACKAGES = fileURLToPath(new URL('../../../', import.meta.url))
-/** The command's entry point, which is never loaded by a worker thread. */
-const MAIN = 'command/dist/main.js'
+const LIBRARY = fileURLToPath(new URL('../../../../dist/lib', import.meta.url))
 
 /** Parses the module inside a static block, where `await` is a syntax error except in nested `async` functions. */
 function parseWithoutAwait(source: string): void {
@@ -19,15 +17,10 @@ function parseWithoutAwait(source: string): void {
 // If a thread is terminated just as a module with a top-level `await` starts, Node aborts the process (nodejs/node#53238). A test cannot
 // hit that moment reliably, so this one checks the built modules instead.
 test('no module that a thread may load has a top-level await', () => {
-  const files = ['core', 'actors', 'ingest', 'cluster', 'command'].flatMap((name) =>
-    fs
-      .readdirSync(path.join(PACKAGES, name, 'dist'), { recursive: true, encoding: 'utf8' })
-      .map((file) => `${name}/dist/${file}`),
-  )
-  const modules = files.filter((file) => file.endsWith('.js') && file !== MAIN)
-  expect(modules).toContain('actors/dist/log/write/segment-writer.actor.js')
+  const modules = fs.readdirSync(LIBRARY).filter((file) => /\.c?js$/.test(file) && file !== 'page.js')
+  expect(modules).toEqual(expect.arrayContaining(['segment-writer.cjs', 'actor-thread.js']))
   for (const file of modules) {
-    const source = fs.readFileSync(path.join(PACKAGES, file), 'utf8')
+    const source = fs.readFileSync(path.join(LIBRARY, file), 'utf8')
     expect(() => parseWithoutAwait(source), file).not.toThrow()
   }
   expect(() => parseWithoutAwait('const a = {\n  b: await c(),\n};')).toThrow('reserved word')

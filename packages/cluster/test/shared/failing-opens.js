@@ -1,7 +1,7 @@
 // A file system that cannot create segments while the file that this module's URL names holds an error code.
 
 import { existsSync, readFileSync } from 'node:fs'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 const fault = decodeURIComponent(new URL(import.meta.url).search.slice(1))
 

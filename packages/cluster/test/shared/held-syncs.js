@@ -1,7 +1,7 @@
 // A file system whose syncs of segments wait while the file that this module's URL names is missing.
 
 import { existsSync } from 'node:fs'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 const release = decodeURIComponent(new URL(import.meta.url).search.slice(1))
 const cell = new Int32Array(new SharedArrayBuffer(4))

@@ -1,5 +1,5 @@
 import fs from 'node:fs'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 // The host's file system with a briefly full disk: the next write to a segment fails once the file named by WALRUS_TEST_FULL exists.
 

@@ -3,4 +3,4 @@
 import { answerParent, probe } from './probe.js'
 
 answerParent({ probe })
-await import('#command/main.js')
+await import(new URL('../../../../dist/command/main.js', import.meta.url).href)

@@ -13,8 +13,7 @@ import { request } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { listenConsole } from '@walrus-log/console'
-import { Cluster, defineActor } from 'walrus-log'
+import { Cluster, defineActor, listenConsole } from 'walrus-log'
 import counter from './counter.actor.js'
 
 /** @typedef {import('walrus-log').Walrus} Walrus */

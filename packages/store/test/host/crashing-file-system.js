@@ -3,7 +3,7 @@
 
 import { existsSync, rmSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 const crash = /** @type {string} */ (new URL(import.meta.url).searchParams.get('crash'))
 

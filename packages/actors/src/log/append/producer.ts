@@ -68,6 +68,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   /** A short-lived producer releases its lanes when it is first idle. If it is used again, it keeps them as any other does. */
   #releasesEarly: boolean
 
+  /** @internal */
   constructor(
     client: LogClient,
     topic: TopicPlace,

@@ -62,6 +62,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
     showAsStream(Consumer.prototype, (consumer) => (#stream in consumer ? consumer.#stream : undefined))
   }
 
+  /** @internal */
   constructor(
     client: LogClient,
     groups: GroupClient,

@@ -341,7 +341,11 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   readonly #end: number
   readonly #skip: number
 
-  /** Records before offset `from` are skipped. `content` tracks whether the memory has been overwritten. */
+  /**
+   * Records before offset `from` are skipped. `content` tracks whether the memory has been overwritten.
+   *
+   * @internal
+   */
   constructor(
     region: Region,
     at: number,

@@ -14,6 +14,7 @@ export class Gap implements Iterable<never> {
   /** Offset of the first record after the gap. */
   readonly to: number
 
+  /** @internal */
   constructor({ reason, from, to }: ReadGap, partition: number) {
     this.gap = reason
     this.partition = partition
