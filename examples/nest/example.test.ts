@@ -8,7 +8,11 @@ import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EVENTUALLY } from '../../packages/core/test/support/waiting.js'
+import { prepare } from '../../scripts/prepare.mjs'
 import { copied } from '../support/copied.js'
+
+// The example is compiled against the published types.
+await prepare({ withTypes: true })
 
 const build = (copy: string) =>
   promisify(execFile)(process.execPath, ['node_modules/typescript/bin/tsc'], { cwd: copy }).catch((error) => error)

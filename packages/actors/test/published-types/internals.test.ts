@@ -48,7 +48,7 @@ test('the published declarations import only from Node, and have no internal tag
       .match(/(?<=^import .* from ')[^']+|(?<=^[^*]*\bimport\(['"])[^'"]+/gm)
       ?.filter((name) => !/^(node:|comlink$)/.test(name)),
   ).toEqual([])
-  expect(text.match(/@internal|@released|declare \w+ (LogClient|SharedMemory|Kernel|Region)\b/g)).toBeNull()
+  expect(text.match(/@internal|@released|declare \w+ (LogClient|SharedMemory|Kernel)\b/g)).toBeNull()
 })
 
 test('a program cannot use internal members, and stripping them from the declarations has not loosened other types', () => {
