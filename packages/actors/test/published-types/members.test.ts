@@ -46,8 +46,6 @@ const calls: Record<string, (unset: object) => unknown> = {
   RetentionLimits: (unset) => logOf().topic(newName(), { retention: unset }),
   LocalLimits: (unset) => logOf().topic(newName(), { localRetention: unset }),
   TopicOptions: (unset) => logOf().topic(newName(), unset),
-  Retention: (unset) => logOf().topic(newName(), { retention: unset }),
-  LocalRetention: (unset) => logOf().topic(newName(), { localRetention: unset }),
   // The directory is a file, so opening fails after the options are validated and before any request is sent.
   StoreOptions: (unset) => opened({ ...unset, ...MADE_UP_STORE, url: 's3://bucket/log' }),
   StoreCredentials: (unset) =>
