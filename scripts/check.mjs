@@ -3,21 +3,12 @@
 import { join } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
 import { refuse } from './options.mjs'
-import { commandFile, install, packageFolders, prepare, readJson, root, runNode } from './prepare.mjs'
+import { commandFile, install, prepare, root, runNode } from './prepare.mjs'
 
 /** @param {string[]} commandArguments */
 const biome = (...commandArguments) => runNode(commandFile('@biomejs/biome', 'biome'), commandArguments)
 
-async function publint() {
-  let status = 0
-  for (const folder of [root, ...packageFolders()]) {
-    if (readJson(`${folder}/package.json`).private) continue
-    // Packing takes seconds, and only the root's list of files leaves anything out of `dist`.
-    const pack = folder === root ? 'npm' : 'false'
-    status ||= await runNode(commandFile('publint'), ['run', folder, '--strict', '--pack', pack])
-  }
-  return status
-}
+const publint = () => runNode(commandFile('publint'), ['run', root, '--strict', '--pack', 'npm'])
 
 async function checkImports() {
   // Imported lazily, because this module needs a parser that is available only after the install.
@@ -49,7 +40,7 @@ const checks = {
       (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
-  // Checks the mutants, the files that each package.json refers to, and the report of the public API.
+  // Checks the mutants, the files that package.json refers to, and the report of the public API.
   rules: async () => {
     await prepare({ withTypes: true })
     return Math.max(await checkMutants(), await publint(), (await apiReport()).checkApiReport())
