@@ -83,7 +83,8 @@ export function runNode(file, commandArguments, { isQuiet = false, env = process
 
 function installStamp() {
   const hash = createHash('sha256')
-  for (const name of ['pnpm-lock.yaml', 'pnpm-workspace.yaml']) hash.update(readFileSync(join(root, name)))
+  const patches = readdirSync(join(root, 'patches')).map((name) => `patches/${name}`)
+  for (const name of ['pnpm-lock.yaml', 'pnpm-workspace.yaml', ...patches]) hash.update(readFileSync(join(root, name)))
   // Native addons are selected at install time, so a tree that was moved to another platform must be reinstalled.
   return `${hash.digest('hex')} ${process.platform}-${process.arch}\n`
 }
@@ -151,10 +152,11 @@ function sourcesStamp() {
   const files = [
     ...folders
       .flatMap((folder) => filesIn(folder).map((file) => join(folder, file)))
-      .filter((file) => /\.(tsx?|mjs|css)$/.test(file)),
+      .filter((file) => /\.(tsx?|mjs|css|json)$/.test(file)),
     ...['package.json', 'tsconfig.base.json', 'packages/entry/index.cjs', 'packages/entry/tsconfig.published.json'].map(
       (file) => join(root, file),
     ),
+    ...packages.map((folder) => join(folder, 'package.json')),
     stampFile,
   ]
   return createHash('sha256')

@@ -30,7 +30,7 @@ if (!Object.hasOwn(RUNTIMES, values.on))
 for (const step of positionals)
   if (!STEPS.includes(step)) refuse(`Unknown step '${step}'; choose from ${STEPS.join(', ')}`)
 
-await prepare()
+await prepare({ withTypes: true })
 const runtime = await RUNTIMES[values.on]()
 const project = realpathSync(mkdtempSync(join(tmpdir(), 'walrus-smoke-')))
 const counts = { passed: 0, failed: 0, skipped: 0 }

@@ -6,11 +6,11 @@
 // packages/cluster/test/raft/simulation/checks.ts, packages/cluster/test/replication/partition-story.ts and
 // packages/cluster/test/world/checks.ts.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readOptions, refuse } from './options.mjs'
 import { commandFile, prepare, root, runNode } from './prepare.mjs'
-import { simulationFiles } from './test-tiers.mjs'
+import { simulationFiles, testFiles } from './test-tiers.mjs'
 import { runFor } from './torture-timed.mjs'
 
 const { values } = readOptions(
@@ -33,9 +33,8 @@ const { values } = readOptions(
 if (values.minutes !== undefined && values.exhaustive) refuse('--minutes cannot be combined with --exhaustive')
 await prepare()
 const files = values.exhaustive
-  ? readdirSync(join(root, 'packages'), { recursive: true, encoding: 'utf8' })
-      .filter((name) => /^[^\\/]+[\\/]test[\\/].*\.test\.ts$/.test(name) && name.includes(values.only))
-      .map((name) => join('packages', name))
+  ? testFiles()
+      .filter((name) => name.includes(values.only))
       .filter((name) => readFileSync(join(root, name), 'utf8').includes("/support/stride.js'"))
   : simulationFiles().filter((file) => file.includes(values.only))
 if (files.length === 0) refuse(`No simulation has '${values.only}' in its path`)

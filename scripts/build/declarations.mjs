@@ -2,6 +2,7 @@
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
 import { filesIn } from './transpile.mjs'
 
@@ -57,6 +58,24 @@ export const modulePaths = (root) => ({
 /** Matches a `declare module`, with which walrus.ts adds `walrus` to the contexts of actors and jobs. */
 const AUGMENTATION = /^declare module .*\n {4}(interface (\w+) [\s\S]*?)^\}/gm
 
+/**
+ * API Extractor exports a class as a value even if the source exports only its type. A program that imported the value would compile, and
+ * then fail to load.
+ *
+ * @param {string} declarations
+ * @param {object} values the package's exports at run time
+ */
+function withTypeExports(declarations, values) {
+  /** @type {string[]} */
+  const types = []
+  const text = declarations.replace(/^export (declare (?:abstract )?class (\w+))/gm, (exported, declaration, name) => {
+    if (name in values) return exported
+    types.push(name)
+    return declaration
+  })
+  return `${text}\nexport type { ${types.join(', ')} }\n`
+}
+
 /** @param {string} root @param {(commandArguments: string[]) => Promise<void>} tsc */
 export async function rollUp(root, tsc) {
   const modules = join(root, MODULE_TYPES)
@@ -82,7 +101,9 @@ export async function rollUp(root, tsc) {
     ([, body]) => `declare ${body.replaceAll('\n    ', '\n')}`,
   )
 
+  const values = await import(pathToFileURL(join(root, 'dist/index.js')).href)
+
   // ESM and CommonJS share one library, and so one set of types. They are CommonJS, as TypeScript before 5.8 cannot require ESM types.
-  writeFileSync(join(root, 'dist/index.d.cts'), [readFileSync(file, 'utf8'), ...extensions].join('\n'))
+  writeFileSync(join(root, 'dist/index.d.cts'), [withTypeExports(readFileSync(file, 'utf8'), values), ...extensions].join('\n'))
   writeFileSync(join(root, 'dist/index.d.ts'), "export * from './index.cjs'\n")
 }

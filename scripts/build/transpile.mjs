@@ -7,8 +7,8 @@ import { join } from 'node:path'
 /** The type checker's record of the declarations that it has emitted. */
 const BUILD_INFO = '.tsbuildinfo'
 
-/** @param {string} file */
-export const changedMs = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0
+/** The time of the last change of any kind, because a file that is moved back keeps its old time of modification. @param {string} file */
+export const changedMs = (file) => statSync(file, { throwIfNoEntry: false })?.ctimeMs ?? 0
 
 /** @param {string} folder */
 export const filesIn = (folder) =>

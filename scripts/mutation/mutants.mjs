@@ -26,7 +26,8 @@ if (values.minutes !== undefined && values.part !== undefined) refuse('--minutes
 if (Number(values.minutes) === 0) refuse('--minutes must be at least 1')
 if (values.part !== undefined && parsePart(values.part) === undefined)
   refuse(`--part must be I/N, with I from 1 to N; got '${values.part}'`)
-await prepare()
+// The museum's patches are type-checked, against the declarations of the packages below them.
+await prepare({ withTypes: !values.list && !values.check })
 /** @type {Record<string, import('./suites.mjs').Suite>} */
 const SUITES = await import('./suites.mjs')
 const { inParallel, log, stopWorkers } = await import('./runner.mjs')

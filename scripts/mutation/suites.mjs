@@ -147,6 +147,11 @@ export async function museum(entries, { jobs }) {
     applied.set(cwd, patch)
     const tsc = async (/** @type {string[]} */ args) =>
       void (await exec(process.execPath, commandFile('typescript', 'tsc'), ...args))
+    const changed = patch && readFileSync(patch, 'utf8').match(/(?<=^\+\+\+ b\/)packages\/\w+/gm)
+    if (changed)
+      await tsc(['-b', ...new Set(changed)]).catch((error) => {
+        throw new Error(`does not compile: ${error.stdout}`)
+      })
     for (const folder of packageFolders()) await transpile(join(cwd, relative(root, folder)), 0, tsc)
     await bundle(cwd)
   }

@@ -243,6 +243,10 @@ it.each([
 ])('TypeScript %s compiles the declarations without skipLibCheck, from both ESM and CommonJS', (_, folder) => {
   const program = `export * from 'walrus-log'
     import type { ActorContext, Walrus, WorkContext } from 'walrus-log'
+    import { defineActor, Topic } from 'walrus-log'
+    export default defineActor(() => ({ double: (n: number) => 2 * n }))
+    // @ts-expect-error: only its type is exported
+    console.log(Topic)
     export const logsOf = (actor: ActorContext<object, void>, job: WorkContext): Walrus[] => [actor.walrus, job.walrus]`
   const files = ['all.mts', 'all.cts']
   for (const file of files) write(file, program)
@@ -253,6 +257,7 @@ it.each([
     types: ['node'],
     strict: true,
     skipLibCheck: false,
+    declaration: true,
     noEmit: true,
   }
   write('all.json', JSON.stringify({ compilerOptions, files }))

@@ -224,7 +224,7 @@ export type {
   Timers,
 } from './system/kernel/context-types.js'
 export { type ActorOptions, defineActor } from './system/kernel/define-actor.js'
-export type { ActorDefinition, End, Handlers, Hooks, SpawnOptions } from './system/kernel/definition.js'
+export type { ActorDefinition, End, Handlers, HookMethods, Hooks, SpawnOptions } from './system/kernel/definition.js'
 export type { ActorEvent, DeadLetterReason, UndeliveredCounts, UndeliveredReason } from './system/kernel/events.js'
 export {
   type ActorRef,

@@ -35,7 +35,7 @@ test('a changed definition causes a warning while the old one is running, and ta
 test('an edited module causes a warning even if its entities are restarted, because the thread has cached it', async () => {
   const warned = warnings()
   const module = program({
-    'account.js': `import { defineJournaledActor } from '@walrus-log/actors'
+    'account.js': `import { defineJournaledActor } from 'walrus-log'
       export default defineJournaledActor({ initial: 0, apply: (state) => state, commands: () => ({}) })`,
   })('account.js')
   const walrus = await openInlineLog()

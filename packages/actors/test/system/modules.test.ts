@@ -6,7 +6,7 @@ import { startSystem, type Tally } from './fixture.js'
 import { program, run } from './program.js'
 
 const TALLY_TS = `
-import { defineActor, isActorRef } from '@walrus-log/actors'
+import { defineActor, isActorRef } from 'walrus-log'
 import { zero } from './zero.ts'
 
 interface Tally { add(n: number): void; total(): number; isRef(value: unknown): boolean }
@@ -55,7 +55,7 @@ describe('an actor module', () => {
   })
 
   const MAIN_TS = `
-    import { ActorSystem } from '@walrus-log/actors'
+    import { ActorSystem } from 'walrus-log'
     const system: ActorSystem = await ActorSystem.start({ sharedThreadsMax: 1 })
     for (const name of ['./tally.actor.ts', './tally.actor.js'] as const) {
       for (const placement of ['pinned', 'shared'] as const) {
@@ -85,7 +85,7 @@ describe('an actor module', () => {
         'data.json': '{ "value": "json" }',
         'seen.actor.js': "throw new Error('a stale build')",
         'seen.actor.ts': `
-        import { defineActor, isActorRef } from '@walrus-log/actors'
+        import { defineActor, isActorRef } from 'walrus-log'
         import { value as byPaths } from 'zod'
         import { value as byImports } from '#lib/view'
         import { value as byJs } from './lib/value.js'
@@ -93,7 +93,7 @@ describe('an actor module', () => {
         export default defineActor(({ self }) => ({ seen: () => [byPaths, byImports, byJs, data.value, isActorRef(self)].join() }))
       `,
         'main.ts': `
-        import { ActorSystem } from '@walrus-log/actors'
+        import { ActorSystem } from 'walrus-log'
         ActorSystem.start().then(async (system) => {
           console.log(await (await system.spawn(new URL('./seen.actor.js', import.meta.url))).ask.seen())
           await system.close()
@@ -126,12 +126,12 @@ describe('an actor module', () => {
       'zero.ts': ZERO_TS,
       'main.ts': MAIN_TS,
       'color.actor.ts': `
-        import { defineActor } from '@walrus-log/actors'
+        import { defineActor } from 'walrus-log'
         enum Color { Red = 1 }
         export default defineActor<{ color(): number }>(() => ({ color: () => Color.Red }))
       `,
       'color.ts': `
-        import { ActorSystem, type WalrusError } from '@walrus-log/actors'
+        import { ActorSystem, type WalrusError } from 'walrus-log'
         const system: ActorSystem = await ActorSystem.start()
         await system.spawn<typeof import('./color.actor.ts')>(new URL('./color.actor.ts', import.meta.url))
           .catch(({ code, message }: WalrusError) => console.log(code, message))
@@ -147,7 +147,7 @@ describe('an actor module', () => {
     const url = program({
       'tally.actor.cjs': `
         Object.defineProperty(exports, '__esModule', { value: true })
-        const { defineActor, isActorRef } = require('@walrus-log/actors')
+        const { defineActor, isActorRef } = require('walrus-log')
         exports.default = defineActor(({ args }) => {
           let n = args.start
           return { add(by) { n += by }, total: () => n, isRef: (value) => isActorRef(value) }
@@ -165,9 +165,9 @@ describe('an actor module', () => {
       'imports.js': 'import "./nowhere.js"',
       'none.js': 'export const actor = 1',
       'wrong.js': 'export default class Tally {}',
-      'set-up.js': `import { defineActor } from '@walrus-log/actors'
+      'set-up.js': `import { defineActor } from 'walrus-log'
         export default defineActor(() => { throw new RangeError('in setUp') })`,
-      'starts.js': `import { defineActor } from '@walrus-log/actors'
+      'starts.js': `import { defineActor } from 'walrus-log'
         export default defineActor(() => ({ async onStart() { throw new RangeError('in onStart') } }))`,
     })
     const { system } = await startSystem({ sharedThreadsMax: 1 })

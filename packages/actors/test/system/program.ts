@@ -5,17 +5,14 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { onTestFinished } from 'vitest'
 
-const PACKAGES = { '@walrus-log/actors': '../../', 'walrus-log': '../../../../' }
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 
-/** Creates a user's project: a directory with these packages in `node_modules`, and the given files. */
+/** Creates a user's project: a directory with the package in `node_modules`, and the given files. */
 export function program(files: Record<string, string>): (name: string) => URL {
   const directory = mkdtempSync(path.join(tmpdir(), 'walrus-actors-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-  mkdirSync(path.join(directory, 'node_modules/@walrus-log'), { recursive: true })
-  for (const [name, folder] of Object.entries(PACKAGES)) {
-    const target = fileURLToPath(new URL(folder, import.meta.url))
-    symlinkSync(target, path.join(directory, 'node_modules', name), 'junction')
-  }
+  mkdirSync(path.join(directory, 'node_modules'))
+  symlinkSync(ROOT, path.join(directory, 'node_modules/walrus-log'), 'junction')
   writeFileSync(path.join(directory, 'package.json'), '{ "type": "module" }')
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(path.dirname(path.join(directory, name)), { recursive: true })

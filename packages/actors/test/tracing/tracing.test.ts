@@ -506,7 +506,7 @@ test('without an SDK, no OpenTelemetry module is loaded, no header is added, and
       let contexts = 0
       const { run } = AsyncLocalStorage.prototype
       AsyncLocalStorage.prototype.run = function (...args) { contexts++; return run.apply(this, args) }
-      const { Walrus, defineActor } = await import('@walrus-log/actors')
+      const { Walrus, defineActor } = await import('walrus-log')
       const walrus = await Walrus.open('./data', { writerThreadsMax: 1 })
       const topic = await walrus.topic('topic', { codec: 'json' })
       const actor = await walrus.spawn(defineActor(() => ({ echo: (headers) => headers })))

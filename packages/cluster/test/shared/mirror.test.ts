@@ -338,7 +338,7 @@ test('a process that exits without close waits until the records that it has sen
   const owner = await openShared(host.directory, { store })
   await owner.topic('orders', { codec: 'json' })
   const program = `
-    const { Walrus } = await import('@walrus-log/actors')
+    const { Walrus } = await import('walrus-log')
     const walrus = await Walrus.open(${JSON.stringify(host.directory)}, ${JSON.stringify({ shared: true, store })})
     const orders = await walrus.topic('orders')
     orders.producer().send(0)`

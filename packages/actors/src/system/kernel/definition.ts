@@ -83,7 +83,8 @@ export interface WatchOptions {
 /** The lifecycle hooks that an actor may define in addition to its handlers. */
 export type Hooks = { [Name in keyof HookMethods]?: HookMethods[Name] | undefined }
 
-interface HookMethods {
+/** The signatures of an actor's hooks. An inferred actor type refers to it. */
+export interface HookMethods {
   /** Called before the first message of each incarnation, including after a restart. May be async. */
   onStart(): unknown
   /** Called in the old incarnation, before a restart. */
