@@ -1,3 +1,35 @@
+// Sends messages to a shard in any process, through the relay or the inbox. `messages.ts` describes the protocol. The route keeps each call
+// until it is over, and `#phase` decides how the call travels:
+//
+//   phase     begins with                    a call goes to                              ends with
+//   inbox     the start, or `#closeSession`  the inbox, once `#follower` is positioned   `#maybeJoin`
+//   joining   `#maybeJoin`                   the same                                    `#onJoined`, or `#closeSession`
+//   relay     `#onJoined`                    `#session`                                  `#closeSession`
+//
+// The session is closed when it fails, when the epoch changes, when the open calls exceed `RELAYED_BYTES_MAX`, and when the route rests.
+//
+// A round sends all open calls in order, and later calls continue it. Each call names its predecessor. `#round` concerns only the inbox, and
+// outlasts a change of phase:
+//
+//   round     begins with                                    appends
+//   open      the start, or `RETRY_MS` after the last        yes
+//             append in flight of a broken round has settled
+//   broken    a failed append                                no
+//
+// The hand-over is a state of one call, not of the route. In any phase, a subscription's record may go straight to a shard in this thread
+// (`#maybeHandOver`). It is then not sent while `handedIn === #epoch`.
+//
+// Invariants:
+//
+//   inbox           <=>  #session === undefined
+//   relay           =>   #session.epoch === #epoch
+//   an append       =>   #follower.isPositioned, so that its answer cannot be missed
+//   an open call    =>   it was sent with #epoch in this round, or was handed over, or waits for the next round
+//   a sent call     =>   isLogged, unless it was sent only in the current session
+//   #logged > 0     =>   the answers are followed
+//   #logged         ===  the number of #calls that are isLogged
+//   #openBytes      ===  the sum of the bytes of #calls
+
 import {
   backoffMs,
   decodeError,
@@ -69,16 +101,13 @@ const BUILT_IN_PREFIX = 'walrus:'
 /** Refusals that make no claim about earlier deliveries. */
 const FINAL = /^(UNKNOWN_OUTCOME|CLOSED|UNKNOWN_TOPIC|STORE_FENCED)$/
 
-/**
- * Sends messages to a shard in any process, through the relay or the inbox. `messages.ts` describes the protocol.
- *
- * Invariants: nothing is appended before `#follower` is positioned; each open call was sent with `#epoch` in the current round, or waits for the next
- * round, or was handed to a shard in this thread; a round sends the open calls in order, and each names its predecessor; a call that was
- * sent is `isLogged`, unless it was sent only in the current session with the relay; the answers are followed while `#logged` is above 0.
- */
+type Phase = 'inbox' | 'joining' | 'relay'
+type Round = 'open' | 'broken'
+
 export class InboxRoute extends EntityRoute {
   readonly #log: EntityPartition
   readonly #id: string
+  #phase: Phase = 'inbox'
   /** By number, in send order. */
   readonly #calls = new Map<number, InboxCall>()
   /** Open calls by key, excluding subscription records. Counting slows down asks, so it begins with the first record that could skip the inbox. */
@@ -89,19 +118,16 @@ export class InboxRoute extends EntityRoute {
   #lingering: Alarm | undefined
   /** Distinguishes this route's messages from those of other routes. */
   readonly #sender: number
-  /** The number of the last call appended in this round. */
-  #appendedLast: number | undefined
+  /** The number of the last call sent in this round. */
+  #sentLast: number | undefined
   /** Appends that have not settled. */
   #appending = 0
-  /** Set after a failed append. Nothing is sent until the next round. */
-  #isBroken = false
+  #round: Round = 'open'
   /** False while the shard runs an earlier release, which does not deduplicate inbox messages. */
   #mayRepeat = true
 
   readonly #relay: EntityRelay | undefined
   #session: RelaySender | undefined
-  /** Whether `#session` has joined the shard of `#epoch`. */
-  #usesRelay = false
   #joinAtMs = 0
   #failedJoins = 0
   /** The number of open calls that are `isLogged`. */
@@ -145,7 +171,7 @@ export class InboxRoute extends EntityRoute {
   }
 
   get #followsInVain(): boolean {
-    return this.#usesRelay && this.#logged === 0 && this.#follower.isRunning
+    return this.#phase === 'relay' && this.#logged === 0 && this.#follower.isRunning
   }
 
   async close(error: Error): Promise<void> {
@@ -178,70 +204,10 @@ export class InboxRoute extends EntityRoute {
     this.#count(call, 1)
     if (this.#watching === undefined && !call.hasNoDeadline) this.#watch(call)
     this.#openBytes += call.bytes
-    if (this.#usesRelay && this.#openBytes > RELAYED_BYTES_MAX) return this.#leaveRelay()
-    if (this.#usesRelay || this.#follower.isPositioned) this.#append(call)
+    if (this.#phase === 'relay' && this.#openBytes > RELAYED_BYTES_MAX) return this.#leaveRelay()
+    if (this.#phase === 'relay' || this.#follower.isPositioned) this.#send(call)
     this.#maybeJoin()
-    if (this.#session === undefined) this.#follower.start()
-  }
-
-  #maybeJoin(): void {
-    const { kernel } = this
-    const relay = this.#relay
-    if (relay === undefined || this.#session !== undefined || this.#openBytes > RELAYED_BYTES_MAX / 4) return
-    if (kernel.services.nowMs() < this.#joinAtMs) return
-    this.#session = new RelaySender({
-      kernel,
-      ask: (request) => relay.ask(this.#partition, request),
-      sender: this.#sender,
-      onJoined: () => this.#onJoined(),
-      onAnswer: (number, isRefusal, value) => {
-        const call = this.#calls.get(number)
-        if (call !== undefined) this.#settle(call, isRefusal, unpack(value))
-      },
-      onForbidden: (messages, denial) => {
-        for (const { call } of messages) this.#onForbidden(this.#calls.get(call), denial)
-      },
-      onEnded: () => this.#leaveRelay(),
-    })
-  }
-
-  /** A token may lack only the right to built-in methods. Such a call ends here, or the inbox would refuse the other open calls with it. */
-  #onForbidden(call: InboxCall | undefined, denial: WalrusError): void {
-    if (call === undefined || --call.appends > 0) return
-    if (call.method.startsWith(BUILT_IN_PREFIX)) this.kernel.asks.reject(call.ask, denial)
-  }
-
-  #onJoined(): void {
-    const { epoch } = this.#session!
-    if (this.#logged === 0) {
-      this.#follower.stop()
-      this.#epoch = epoch
-      this.#mayRepeat = true
-    }
-    // If the epochs differ, an earlier shard may have answered in the log.
-    if (epoch !== this.#epoch || this.#openBytes > RELAYED_BYTES_MAX) return this.#leaveRelay()
-    this.#usesRelay = true
-    this.#failedJoins = 0
-    this.#appendAll()
-  }
-
-  /** Ends the session. If it was in use, a round sends the open calls through the inbox. */
-  #leaveRelay(): void {
-    const answersFrom = this.#usesRelay ? this.#session!.answersEnd : undefined
-    this.#closeSession()
-    if (this.#calls.size === 0) return
-    this.#joinAtMs = this.kernel.services.nowMs() + backoffMs(this.#failedJoins++, REJOIN_MS_MIN, REJOIN_MS_MAX)
-    if (answersFrom !== undefined) for (const call of this.#calls.values()) this.#noteLogged(call)
-    if (!this.#follower.isRunning) this.#follower.start(answersFrom)
-    else if (answersFrom !== undefined && this.#follower.isPositioned) this.#appendAll()
-  }
-
-  #closeSession(): void {
-    // The relay may have lost that call, and no round resends it if it is over.
-    if (this.#usesRelay) this.#appendedLast = undefined
-    this.#session?.close()
-    this.#session = undefined
-    this.#usesRelay = false
+    if (this.#phase === 'inbox') this.#follower.start()
   }
 
   #noteLogged(call: InboxCall): void {
@@ -262,37 +228,109 @@ export class InboxRoute extends EntityRoute {
     })
   }
 
-  #append(call: InboxCall): void {
+  /** Sends all open calls again, in order. */
+  #beginRound(): void {
+    this.#sentLast = undefined
+    for (const call of this.#calls.values()) this.#send(call)
+  }
+
+  /** Hands the call over, relays it or appends it. A call that cannot be appended now waits for the next round. */
+  #send(call: InboxCall): void {
     if (call.isRecord && this.#maybeHandOver(call)) return
     const epoch = this.#epoch
-    if (this.#usesRelay) return this.#relayCall(call)
-    if (this.#isBroken || (call.sentIn === epoch && !this.#mayRepeat)) return
+    if (this.#phase === 'relay') return this.#relayCall(call)
+    if (this.#round === 'broken' || (call.sentIn === epoch && !this.#mayRepeat)) return
     const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
     // Set `after` to the preceding call only if other calls are still open.
-    if (this.#appendedLast !== undefined && this.#calls.size > 1) headers.after = this.#appendedLast
+    if (this.#sentLast !== undefined && this.#calls.size > 1) headers.after = this.#sentLast
     if (call.isNested) headers.isNested = true
     if (call.origin !== undefined) Object.assign(headers, call.origin)
-    this.#appendedLast = call.number
+    this.#sentLast = call.number
     this.#appending++
     this.#noteLogged(call)
     call.appends++
     call.sentIn = epoch
     this.#writer!.append(call.keyBytes, headers, call.value, this.#onSettled, (error) => {
-      this.#isBroken = true
+      this.#round = 'broken'
       this.#onNotAppended(call, epoch, error)
       this.#onSettled()
     })
   }
 
+  // The relay
+
+  #maybeJoin(): void {
+    const { kernel } = this
+    const relay = this.#relay
+    if (relay === undefined || this.#phase !== 'inbox' || this.#openBytes > RELAYED_BYTES_MAX / 4) return
+    if (kernel.services.nowMs() < this.#joinAtMs) return
+    this.#session = new RelaySender({
+      kernel,
+      ask: (request) => relay.ask(this.#partition, request),
+      sender: this.#sender,
+      onJoined: () => this.#onJoined(),
+      onAnswer: (number, isRefusal, value) => {
+        const call = this.#calls.get(number)
+        if (call !== undefined) this.#settle(call, isRefusal, unpack(value))
+      },
+      onForbidden: (messages, denial) => {
+        for (const { call } of messages) this.#onForbidden(this.#calls.get(call), denial)
+      },
+      onEnded: () => this.#leaveRelay(),
+    })
+    this.#phase = 'joining'
+  }
+
   #relayCall(call: InboxCall): void {
     const { number, keyBytes: key, value, origin, isNested } = call
-    const after = this.#calls.size > 1 ? this.#appendedLast : undefined
+    const after = this.#calls.size > 1 ? this.#sentLast : undefined
     const headers = isNested ? { ...origin, isNested } : origin
-    this.#appendedLast = number
+    this.#sentLast = number
     call.appends++
     call.sentIn = this.#epoch
     this.#session!.add({ call: number, after, key, value, headers: headers && pack(headers, 'headers') })
   }
+
+  /** A token may lack only the right to built-in methods. Such a call ends here, or the inbox would refuse the other open calls with it. */
+  #onForbidden(call: InboxCall | undefined, denial: WalrusError): void {
+    if (call === undefined || --call.appends > 0) return
+    if (call.method.startsWith(BUILT_IN_PREFIX)) this.kernel.asks.reject(call.ask, denial)
+  }
+
+  #onJoined(): void {
+    const { epoch } = this.#session!
+    if (this.#logged === 0) {
+      this.#follower.stop()
+      this.#epoch = epoch
+      this.#mayRepeat = true
+    }
+    // If the epochs differ, an earlier shard may have answered in the log.
+    if (epoch !== this.#epoch || this.#openBytes > RELAYED_BYTES_MAX) return this.#leaveRelay()
+    this.#phase = 'relay'
+    this.#failedJoins = 0
+    this.#beginRound()
+  }
+
+  /** Ends the session. If it was in use, a round sends the open calls through the inbox. */
+  #leaveRelay(): void {
+    const answersFrom = this.#phase === 'relay' ? this.#session!.answersEnd : undefined
+    this.#closeSession()
+    if (this.#calls.size === 0) return
+    this.#joinAtMs = this.kernel.services.nowMs() + backoffMs(this.#failedJoins++, REJOIN_MS_MIN, REJOIN_MS_MAX)
+    if (answersFrom !== undefined) for (const call of this.#calls.values()) this.#noteLogged(call)
+    if (!this.#follower.isRunning) this.#follower.start(answersFrom)
+    else if (answersFrom !== undefined && this.#follower.isPositioned) this.#beginRound()
+  }
+
+  #closeSession(): void {
+    // The relay may have lost that call, and no round resends it if it is over.
+    if (this.#phase === 'relay') this.#sentLast = undefined
+    this.#session?.close()
+    this.#session = undefined
+    this.#phase = 'inbox'
+  }
+
+  // The hand-over
 
   /** Hands the record to the current epoch's shard if that shard runs in this thread. Returns whether the shard now has the record. */
   #maybeHandOver(call: InboxCall): boolean {
@@ -303,7 +341,7 @@ export class InboxRoute extends EntityRoute {
     call.handedIn = epoch
     call.appends++
     this.#noteLogged(call)
-    if (this.#usesRelay) this.#follower.start(this.#session!.answersEnd)
+    if (this.#phase === 'relay') this.#follower.start(this.#session!.answersEnd)
     inbox.add(call)
     return true
   }
@@ -323,6 +361,8 @@ export class InboxRoute extends EntityRoute {
     if (count === 0) this.#othersByKey.delete(key)
     else this.#othersByKey.set(key, count)
   }
+
+  // The inbox and its answers
 
   /** Called when an append has failed. The call is either refused here or resent in the next round. */
   #onNotAppended(call: InboxCall, epoch: number, error: unknown): void {
@@ -344,22 +384,16 @@ export class InboxRoute extends EntityRoute {
 
   /** After a failed append, the next round begins once all appends in flight have settled. */
   readonly #onSettled = (): void => {
-    if (--this.#appending > 0 || !this.#isBroken) return
+    if (--this.#appending > 0 || this.#round === 'open') return
     this.kernel.setAlarm(RETRY_MS, () => {
-      this.#isBroken = false
-      if (this.#follower.isPositioned && !this.#usesRelay) this.#appendAll()
+      this.#round = 'open'
+      if (this.#follower.isPositioned && this.#phase !== 'relay') this.#beginRound()
     })
-  }
-
-  /** Begins a round, in which all open calls are appended in order. */
-  #appendAll(): void {
-    this.#appendedLast = undefined
-    for (const call of this.#calls.values()) this.#append(call)
   }
 
   #onPositioned(): void {
     this.#writer ??= this.#log.inbox.writer()
-    if (!this.#usesRelay) this.#appendAll()
+    if (this.#phase !== 'relay') this.#beginRound()
   }
 
   /** The next shard may have the same epoch as the lost one, and needs the open calls all the same. */
@@ -373,7 +407,7 @@ export class InboxRoute extends EntityRoute {
     // A lower epoch is also a new one, because epochs are offsets in the answers topic and decrease if a rescue truncates it.
     if (epoch !== undefined && epoch !== this.#epoch) {
       this.#onEpoch(epoch, dedups === true)
-      this.#appendAll()
+      this.#beginRound()
       if (this.#calls.size > 0) this.#maybeJoin()
     }
     const call = number === undefined ? undefined : this.#calls.get(number)
@@ -382,12 +416,14 @@ export class InboxRoute extends EntityRoute {
 
   /** A session belongs to an earlier shard, or may. */
   #onEpoch(epoch: number, mayRepeat: boolean): void {
-    if (this.#usesRelay) for (const call of this.#calls.values()) this.#noteLogged(call)
+    if (this.#phase === 'relay') for (const call of this.#calls.values()) this.#noteLogged(call)
     this.#closeSession()
     this.#joinAtMs = 0
     this.#epoch = epoch
     this.#mayRepeat = mayRepeat
   }
+
+  // The end of calls
 
   #settle({ ask }: InboxCall, isRefusal: boolean, value: unknown): void {
     if (isRefusal) this.kernel.asks.reject(ask, decodeError(value as EncodedError))
