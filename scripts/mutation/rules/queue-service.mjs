@@ -69,7 +69,7 @@ export const QUEUE_SERVICE_RULES = [
   inSeeds('invariant 5: a turn reads the new jobs first', [STORE, 'if («this.seen >= end» ||', 'this.seen + 1 >= end']),
   inSeeds('invariant 6: cleaning copies a job that was copied before', [
     CLEANER,
-    '«row[7] !== undefined» && isAt',
+    '«row[ROW_COPY] !== undefined» && isAt',
     'false',
   ]),
   inSeeds('invariant 6: a trim waits for a sync', [STORE, 'append(batch, «trims»)', 'false']),

@@ -7,7 +7,7 @@ import { HOOK_MS_MAX, type Notice, ON_DONE, ON_FAILED, type SentJob } from '../c
 import { summaryOf } from '../groups/each/each-options.js'
 import type { RunHost } from './job-run.js'
 import { jobInfoOf } from './job-values.js'
-import { headersOf } from './service/queue-format.js'
+import { headersOf, JOB_HEADERS } from './service/queue-format.js'
 import type { Watched } from './thread-watch.js'
 
 type HookHost = Pick<RunHost, 'topic' | 'codec' | 'options' | 'watch' | 'wordAt' | 'isCausedByShutdown'>
@@ -64,7 +64,7 @@ export class JobHooks {
     inNoContext(() => {
       try {
         watch.begin(call)
-        const called = inTraceOf({ headers: headersOf(sent.record?.[2] ?? null) }, () => hook(job))
+        const called = inTraceOf({ headers: headersOf(sent.record?.[JOB_HEADERS] ?? null) }, () => hook(job))
         if (typeof (called as PromiseLike<unknown> | undefined)?.then !== 'function') return end()
         watch.look()
         const timer = after(HOOK_MS_MAX, () => end(`has not ended within ${HOOK_MS_MAX / 1000} s`))

@@ -64,7 +64,7 @@ import {
 } from './queue-options.js'
 import { type QueueOwner, QueueWorker } from './queue-worker.js'
 import { isSelected, maybeMerge } from './service/error-groups.js'
-import { jobHeaderOf, headersOf as storedHeadersOf } from './service/queue-format.js'
+import { JOB_HEADERS, jobHeaderOf, NOTE_ERROR, headersOf as storedHeadersOf } from './service/queue-format.js'
 import { ID_LENGTH_MAX } from './service/queue-requests.js'
 
 /** Small, because a trim frees only whole segments. */
@@ -485,7 +485,7 @@ export class JobQueue<In = unknown, Out = unknown> {
   ): AsyncGenerator<SentJob[], void, undefined> {
     const isWanted = ({ record, note }: SentJob): boolean =>
       isSelected(note, filter) &&
-      (tenant === undefined || jobHeaderOf(storedHeadersOf(record?.[2] ?? null)).tenant === tenant)
+      (tenant === undefined || jobHeaderOf(storedHeadersOf(record?.[JOB_HEADERS] ?? null)).tenant === tenant)
     for (let left = limit, pageJobs = Math.min(left, PAGE_JOBS); left > 0; ) {
       const sent: SentJob[] = await this.#ask({ op: 'list', state, limit: pageJobs, after, tenant }, { signal })
       if (sent.length === 0) return
@@ -627,5 +627,5 @@ function resultError(id: string, sent: SentJob | null): WalrusError {
   if (sent.state === 'cancelled') return new WalrusError('JOB_CANCELLED', `${job} was cancelled; retry revives it`)
   if (sent.state === 'done')
     return new WalrusError('SEGMENT_CORRUPT', `${job} is done, but its result is damaged; run 'walrus verify'`)
-  return new WalrusError('JOB_FAILED', `${job} has failed: ${sent.note?.[0] ?? 'its error is damaged'}`)
+  return new WalrusError('JOB_FAILED', `${job} has failed: ${sent.note?.[NOTE_ERROR] ?? 'its error is damaged'}`)
 }

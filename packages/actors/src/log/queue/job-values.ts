@@ -6,7 +6,7 @@ import type { ValueCodec } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
 import { decodeValue } from './job-context.js'
 import type { JobInfo, JobSchedule } from './queue-options.js'
-import { headersOf, jobHeaderOf } from './service/queue-format.js'
+import { headersOf, JOB_HEADERS, JOB_VALUE, jobHeaderOf, NOTE_ERROR, NOTE_STACK } from './service/queue-format.js'
 
 /** Anyone may have appended the job, and one that cannot be decoded must not hide the others. */
 function maybeDecode(codec: ValueCodec, bytes: Uint8Array | null): unknown {
@@ -51,8 +51,8 @@ export function storedJobOf(codec: ValueCodec, sent: SentJob, knownId?: string):
   const { record, note, isNoteLost } = sent
   return {
     info: jobInfoOf(codec, sent, knownId),
-    headers: headersOf(record?.[2] ?? null),
-    input: record?.[3],
+    headers: headersOf(record?.[JOB_HEADERS] ?? null),
+    input: record?.[JOB_VALUE],
     result: Array.isArray(note) ? null : note,
     isDamaged: record === null || isNoteLost,
     durationMs: sent.durationMs,
@@ -71,7 +71,8 @@ export function jobInfoOf<In, Out>(codec: ValueCodec, sent: SentJob, knownId = `
   if (sent.isCancelling) info.isCancelling = true
   if (progress !== null) info.progress = unpack(progress)
   if (sent.saved !== undefined) info.saved = maybeUnpack(sent.saved)
-  if (Array.isArray(note)) Object.assign(info, { error: note[0] }, note[1] !== null && { stack: note[1] })
+  if (Array.isArray(note))
+    Object.assign(info, { error: note[NOTE_ERROR] }, note[NOTE_STACK] !== null && { stack: note[NOTE_STACK] })
   else if (note !== null) info.result = maybeDecode(codec, note) as Out
   return info
 }

@@ -26,7 +26,10 @@ const UNASKED_MAX = 4096
 /** For how long an answer about the service's clock, or about the queue's room, is trusted. */
 const TRUSTED_MS = 10_000
 
-type Verdict = [offset: number, resolve: (isNew: boolean | undefined) => void]
+interface Verdict {
+  offset: number
+  resolve: (isNew: boolean | undefined) => void
+}
 
 /** One thread's requests to a queue's service. */
 export class QueueClient {
@@ -119,18 +122,18 @@ export class QueueClient {
   }
 
   /** The appends that are acknowledged together share a request. */
-  #askIsNew(offset: number, resolve: Verdict[1]): void {
+  #askIsNew(offset: number, resolve: Verdict['resolve']): void {
     if (offset < 0) resolve(undefined)
-    else if (this.#verdicts.push([offset, resolve]) === 1) queueMicrotask(this.#askVerdicts)
+    else if (this.#verdicts.push({ offset, resolve }) === 1) queueMicrotask(this.#askVerdicts)
   }
 
   readonly #askVerdicts = (): void => {
     const verdicts = this.#verdicts.splice(0, REQUEST_JOBS_MAX)
     if (this.#verdicts.length > 0) queueMicrotask(this.#askVerdicts)
     const settle = (answers: (boolean | null)[]): void => {
-      for (let index = 0; index < verdicts.length; index++) verdicts[index][1](answers[index] ?? undefined)
+      for (let index = 0; index < verdicts.length; index++) verdicts[index].resolve(answers[index] ?? undefined)
     }
-    this.#areNew(verdicts.map(([offset]) => offset)).then(settle, () => settle([]))
+    this.#areNew(verdicts.map(({ offset }) => offset)).then(settle, () => settle([]))
   }
 
   async #areNew(offsets: number[]): Promise<(boolean | null)[]> {

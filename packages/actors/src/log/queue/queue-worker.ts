@@ -27,7 +27,7 @@ import type { SendSave } from './job-saver.js'
 import { namedForJobs } from './own-results.js'
 import type { QueueClient } from './queue-client.js'
 import type { FilledWorkOptions, WorkHandler } from './queue-options.js'
-import { noteBytes } from './service/queue-format.js'
+import { noteBytes, OUTCOME_NOTE } from './service/queue-format.js'
 import { type Contender, SuspectTurn, TURN_MS_MAX } from './suspect-turn.js'
 import { ThreadWatch } from './thread-watch.js'
 import { onUncaughtError } from './uncaught-errors.js'
@@ -563,7 +563,7 @@ export class QueueWorker {
     for (; count < this.#outcomes.length && bytes < REPORT_BYTES; count++) {
       const { 0: run, 1: outcome } = this.#outcomes[count]
       // The service stores an error together with the job's state.
-      bytes += noteBytes(outcome[4]) + (run.saved?.length ?? 0)
+      bytes += noteBytes(outcome[OUTCOME_NOTE]) + (run.saved?.length ?? 0)
     }
     const sent = this.#outcomes.splice(0, count)
     const outcomes = sent.map(([, outcome]) => outcome)

@@ -1,6 +1,7 @@
 // Which errors of jobs are alike, and which a filter selects. Pure.
 
 import type { FailureFilter, FailureGroup, JobNote } from '../../common/queue.js'
+import { NOTE_ERROR } from './queue-format.js'
 
 const GROUP_LENGTH_MAX = 200
 /** Precedes a status of HTTP or SMTP. */
@@ -9,7 +10,7 @@ const STATUS =
 /** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
 const PARTICULAR = new RegExp(`(?<![^\\s"'(=])(?<!${STATUS.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`, 'gi')
 
-export const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[0] : 'the error is damaged')
+export const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[NOTE_ERROR] : 'the error is damaged')
 
 /** What errors of the same kind have in common. */
 export function groupOf(error: string): string {
@@ -22,7 +23,7 @@ export function groupOf(error: string): string {
 
 /** Ignores the filter's tenant. */
 export function isSelected(note: JobNote, { error, group }: FailureFilter): boolean {
-  if (error != null && !(Array.isArray(note) && note[0].includes(error))) return false
+  if (error != null && !(Array.isArray(note) && note[NOTE_ERROR].includes(error))) return false
   return group == null || groupOf(errorOf(note)) === group
 }
 

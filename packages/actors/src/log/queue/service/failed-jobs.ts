@@ -4,6 +4,7 @@ import type { FailureGroup, QueueAnswer, QueueOperation } from '../../common/que
 import { errorOf, groupOf, isSelected, maybeMerge } from './error-groups.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
+import { JOB_ID } from './queue-format.js'
 import type { QueueStore } from './queue-store.js'
 import { pageOf } from './queue-views.js'
 
@@ -26,7 +27,7 @@ export async function groupFailures(
     const group = groupOf(error)
     const part: FailureGroup = { group, count: 1, firstMs: timeMs, lastMs: timeMs, error, id: null }
     if (maybeMerge(groups, part)) continue
-    part.id = (await lookup.recordsOf(table, [page[index]]))[0]?.[0] ?? null
+    part.id = (await lookup.recordsOf(table, [page[index]]))[0]?.[JOB_ID] ?? null
     groups.set(group, part)
   }
   return { groups: [...groups.values()], after: endOf(table, page) }

@@ -29,6 +29,10 @@ export interface Located {
   readonly place: readonly [segment: number, position: number] | undefined
 }
 
+/** Indexes into `Located.place`. */
+const PLACE_SEGMENT = 0
+const PLACE_POSITION = 1
+
 const checksumOf = (region: Region, from: number, to: number): number =>
   (to - from > SHORT_BYTES ? region.hash(from, to) : checksumSmall(region, from, to)) | 0
 
@@ -59,12 +63,12 @@ export class JobLocations {
 
   /** Notes bytes [from, to) of the region. */
   set(slot: number, { offset, timestampFirst, region, place }: Located, from: number, to: number): void {
-    if (place === undefined || place[1] + from >= TWO_32) return
+    if (place === undefined || place[PLACE_POSITION] + from >= TWO_32) return
     const page = this.#pageOf(slot)
     const at = (slot & PAGE_MASK) * FIELDS
     page[at + OFFSET] = offset
-    page[at + IN_SEGMENT] = offset - place[0]
-    page[at + POSITION] = place[1] + from
+    page[at + IN_SEGMENT] = offset - place[PLACE_SEGMENT]
+    page[at + POSITION] = place[PLACE_POSITION] + from
     page[at + LENGTH] = to - from
     page[at + CHECKSUM] = checksumOf(region, from, to)
     page[at + TIME_LOW] = timestampFirst

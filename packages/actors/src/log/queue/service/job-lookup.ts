@@ -3,8 +3,18 @@ import type { JobNote, JobRecord } from '../../common/queue.js'
 import { unpack } from '../../values/msgpack.js'
 import { JobLocations } from './job-locations.js'
 import { FREE, type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, RECORD_BYTES } from './job-table.js'
-import { type Row, type StoredNote, visitRows } from './queue-format.js'
-import { type QueueRecords, type ReadableLog, SCAN_BYTES, Scanned } from './queue-records.js'
+import {
+  NOTE_ERROR,
+  NOTE_SAVED,
+  NOTE_STACK,
+  ROW_COPY,
+  ROW_JOB,
+  ROW_NOTE,
+  type Row,
+  type StoredNote,
+  visitRows,
+} from './queue-format.js'
+import { type QueueRecords, type ReadableLog, SCAN_BYTES, SCANNED_RECORD, Scanned } from './queue-records.js'
 
 const CACHE_BYTES = 4 * 1024 * 1024
 /** What a cached record or note takes beside its bytes. */
@@ -21,6 +31,7 @@ const MISSES_PER_STEP = 4
 const SURVEY_STEPS_MAX = 4
 
 type Part = JobRecord | StoredNote
+type PartIndex = typeof ROW_NOTE | typeof ROW_COPY
 
 /** A job's record or note, as of the call that wants it. */
 interface Wanted {
@@ -39,7 +50,7 @@ class Parts {
   readonly offsetField: number
   readonly bytesField: number
   /** The index in a `Row`. */
-  readonly inRow: 6 | 7
+  readonly inRow: PartIndex
   locations = new JobLocations()
   /** By job. */
   readonly cache = new Map<number, Wanted>()
@@ -49,7 +60,7 @@ class Parts {
   nextSlot = 0
   inOrderBytes = 0
 
-  constructor(offsetField: number, bytesField: number, inRow: 6 | 7) {
+  constructor(offsetField: number, bytesField: number, inRow: PartIndex) {
     this.offsetField = offsetField
     this.bytesField = bytesField
     this.inRow = inRow
@@ -102,8 +113,8 @@ class Parts {
 export class JobLookup {
   readonly #log: ReadableLog
   readonly #scanner: QueueRecords
-  readonly #records = new Parts(RECORD_AT, RECORD_BYTES, 7)
-  readonly #notes = new Parts(NOTE_AT, NOTE_BYTES, 6)
+  readonly #records = new Parts(RECORD_AT, RECORD_BYTES, ROW_COPY)
+  readonly #notes = new Parts(NOTE_AT, NOTE_BYTES, ROW_NOTE)
   readonly #both = [this.#records, this.#notes]
   /** The recent searches that were out of order, and the offset up to which they have had the log surveyed. */
   #misses = 0
@@ -280,14 +291,15 @@ export class JobLookup {
       // An entry in flight may have moved the job since the call.
       const isWanted = one?.offset === offset
       if (!isWanted && !(isCurrent && job > keepsAfter && !parts.isFull)) return
-      const found = row === undefined ? record.job(true)[0] : ownPart(row, parts.inRow)
+      const found = row === undefined ? record.job(true)[SCANNED_RECORD] : ownPart(row, parts.inRow)
       if (isWanted) one.found = found
       else parts.keep(parts.of(table, slot, found))
     }
     if (!record.isEntry) return note(this.#records, offset, record.at, record.parts.next)
     const { keyAt, keyLength } = record.parts
     visitRows(region.view(keyAt, keyLength), (row, from, to) => {
-      for (const kind of this.#both) if (row[kind.inRow] != null) note(kind, row[0], keyAt + from, keyAt + to, row)
+      for (const kind of this.#both)
+        if (row[kind.inRow] != null) note(kind, row[ROW_JOB], keyAt + from, keyAt + to, row)
     })
   }
 }
@@ -359,18 +371,19 @@ function decodeLocated({ locations, inRow }: Parts, record: Scanned, at: number,
   if (!locations.matches(slot, region, at)) return undefined
   if (offset !== job) {
     const row = unpack(region.view(at, locations.lengthOf(slot))) as Row
-    return row[0] === job ? row[inRow] : undefined
+    return row[ROW_JOB] === job ? row[inRow] : undefined
   }
   record.offset = offset
   record.timestampFirst = locations.timestampFirstOf(slot)
   readRecord(region, at, region.byteLength, record.parts)
-  return record.job(true)[0]
+  return record.job(true)[SCANNED_RECORD]
 }
 
 /** Copies the views in a row. */
-function ownPart([, , , , , , note, copy]: Row, index: 6 | 7): Part {
-  if (index === 6 && Array.isArray(note) && note[2] !== undefined) return [note[0], note[1], Buffer.from(note[2])]
-  if (index === 6) return note && !Array.isArray(note) ? Buffer.from(note) : note!
+function ownPart([, , , , , , note, copy]: Row, index: PartIndex): Part {
+  if (index === ROW_NOTE && Array.isArray(note) && note[NOTE_SAVED] !== undefined)
+    return [note[NOTE_ERROR], note[NOTE_STACK], Buffer.from(note[NOTE_SAVED])]
+  if (index === ROW_NOTE) return note && !Array.isArray(note) ? Buffer.from(note) : note!
   const [id, timestampMs, headers, value] = copy!
   return [id, timestampMs, headers && Buffer.from(headers), value && Buffer.from(value)]
 }

@@ -3,8 +3,8 @@ import type { JobRecord, QueueLog, QueuePort } from '../../common/queue.js'
 import { GarbageMarks } from './garbage-marks.js'
 import type { JobLookup } from './job-lookup.js'
 import { DONE, FREE, NOTE_AT, NUMBER, RECORD_AT, RUNNING, STORED_ROW_BYTES } from './job-table.js'
-import { type EntryHead, LOST_NOTE } from './queue-format.js'
-import { type QueueRecords, SCAN_BYTES, type Scanned, type Visitor } from './queue-records.js'
+import { type EntryHead, LOST_NOTE, ROW_COPY, ROW_JOB } from './queue-format.js'
+import { type QueueRecords, SCAN_BYTES, SCANNED_RECORD, type Scanned, type Visitor } from './queue-records.js'
 import type { QueueRoom } from './queue-room.js'
 import type { QueueState } from './queue-state.js'
 
@@ -177,8 +177,10 @@ export class QueueCleaner {
   #maybeSkipGarbage(): boolean {
     const skipped = this.#marks.maybeSkip(this.#store.state.table, this.cleanedTo, this.#wasGarbage)
     if (skipped === undefined) return false
-    this.#cleanedBytes += Math.max(this.logBytes - skipped[1], 0)
-    ;[this.cleanedTo, this.logBytes] = skipped
+    const [offset, bytesLeft] = skipped
+    this.#cleanedBytes += Math.max(this.logBytes - bytesLeft, 0)
+    this.cleanedTo = offset
+    this.logBytes = bytesLeft
     this.#uncleaned = undefined
     this.#declined = undefined
     return true
@@ -199,8 +201,9 @@ export class QueueCleaner {
       const { offset } = record
       bytes += record.bytes
       if (offset < uncleaned.end) bytesLeft -= record.bytes
-      if (!record.isEntry) return void (isAt(offset, offset) && live.set(offset, record.job(true)[0]))
-      for (const row of record.entry().rows) if (row[7] !== undefined && isAt(row[0], offset)) live.set(row[0], row[7])
+      if (!record.isEntry) return void (isAt(offset, offset) && live.set(offset, record.job(true)[SCANNED_RECORD]))
+      for (const row of record.entry().rows)
+        if (row[ROW_COPY] !== undefined && isAt(row[ROW_JOB], offset)) live.set(row[ROW_JOB], row[ROW_COPY])
     }
     const onDamage = (from: number, to: number): void => {
       for (let slot = 0; slot < table.slotsEnd; slot++) {

@@ -17,6 +17,31 @@ const VERSION = 1
 /** What a record takes beside its key, headers and value. */
 const RECORD_OVERHEAD_BYTES = 24
 
+// Indexes into tuples, for code that runs once per job or reads one element. Destructuring an array would use its iterator.
+
+/** In a `JobRecord`. */
+export const JOB_ID = 0
+export const JOB_TIMESTAMP = 1
+export const JOB_HEADERS = 2
+export const JOB_VALUE = 3
+/** In a `JobNote` that is an array. */
+export const NOTE_ERROR = 0
+export const NOTE_STACK = 1
+export const NOTE_SAVED = 2
+/** In a `Row`. */
+export const ROW_JOB = 0
+export const ROW_NOTE = 6
+export const ROW_COPY = 7
+const ROW_DURATION = 8
+/** In an `Offer`. */
+export const OFFER_WORKER = 0
+export const OFFER_SEQUENCE = 2
+/** In an `Outcome`. */
+export const OUTCOME_NOTE = 4
+/** In `JobHeader.failed`. */
+export const FAILED_JOB = 0
+export const FAILED_SEQUENCE = 1
+
 /** Replaces a damaged note in a job's copy. */
 export const LOST_NOTE = false
 export type StoredNote = JobNote | typeof LOST_NOTE
@@ -45,9 +70,9 @@ export function rowOf(table: JobTable, slot: number, note: StoredNote | undefine
   if (note === undefined && copy === undefined) return [job, state, tries, crashes, timeMs, lease]
   const row: Row = [job, state, tries, crashes, timeMs, lease, note as StoredNote]
   if (copy === undefined) return row
-  row[7] = copy
+  row[ROW_COPY] = copy
   const durationMs = table.durationMsOf(slot)
-  if (durationMs !== undefined) row[8] = durationMs
+  if (durationMs !== undefined) row[ROW_DURATION] = durationMs
   return row
 }
 
@@ -82,20 +107,22 @@ export interface Entry extends EntryHead {
   hidden?: number[] | undefined
 }
 
+type PackedHead = [
+  seen: number,
+  cleanedTo: number,
+  logBytes: number,
+  replayFrom: number,
+  jobs: number,
+  startedMs: number,
+  settings: Partial<QueueSettings>,
+  offer: Offer | null,
+  hooks?: number,
+]
+
 /** An entry as it is stored. */
 type PackedEntry = [
   version: number,
-  head: [
-    seen: number,
-    cleanedTo: number,
-    logBytes: number,
-    replayFrom: number,
-    jobs: number,
-    startedMs: number,
-    settings: Partial<QueueSettings>,
-    offer: Offer | null,
-    hooks?: number,
-  ],
+  head: PackedHead,
   part: TablePart | null,
   rows: Row[],
   removed: number[],
@@ -113,7 +140,7 @@ const CONTROL_HEADERS = Uint8Array.from(pack({ [CONTROL_HEADER]: true }, 'header
 /** Returns a closed batch. The entry is the key of a control record, so that readers skip it without decoding it. */
 export function encodeEntry(entry: Entry, timestampMs: number): Uint8Array {
   const { seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer } = entry
-  const head: PackedEntry[1] = [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer]
+  const head: PackedHead = [seen, cleanedTo, logBytes, replayFrom, jobs, startedMs, settings, offer]
   if (entry.hooks) head.push(entry.hooks)
   const { part, rows, removed, duplicates, hidden } = entry
   const packed: PackedEntry = hidden?.length
@@ -177,17 +204,17 @@ export function visitRows(key: Uint8Array, visit: (row: Row, from: number, to: n
 /** If this were less than half of the stored size, cleaning would never end. */
 export const noteBytes = (note: StoredNote): number =>
   Array.isArray(note)
-    ? Buffer.byteLength(note[0]) + Buffer.byteLength(note[1] ?? '') + (note[2]?.length ?? 0)
+    ? Buffer.byteLength(note[NOTE_ERROR]) + Buffer.byteLength(note[NOTE_STACK] ?? '') + (note[NOTE_SAVED]?.length ?? 0)
     : note
       ? note.length
       : 0
 
 export const savedOf = (note: StoredNote | undefined): Uint8Array | undefined =>
-  Array.isArray(note) ? note[2] : undefined
+  Array.isArray(note) ? note[NOTE_SAVED] : undefined
 
 /** The note's error, with this state. */
 export const withState = (note: StoredNote | undefined, saved: Uint8Array): JobNote =>
-  Array.isArray(note) ? [note[0], note[1], saved] : ['', null, saved]
+  Array.isArray(note) ? [note[NOTE_ERROR], note[NOTE_STACK], saved] : ['', null, saved]
 
 const NO_HEADERS: Record<string, unknown> = {}
 const NO_OPTIONS = jobHeaderOf({})
@@ -246,7 +273,7 @@ export function newJobOf(number: number, record: JobRecord, headers: Record<stri
     bytes,
     isRedriven,
     replaces: replace && !isRedriven,
-    origin: isRedriven && typeof failed?.[0] === 'number' ? failed[0] : undefined,
+    origin: isRedriven && typeof failed?.[FAILED_JOB] === 'number' ? failed[FAILED_JOB] : undefined,
     wasReplacement: replace && isRedriven,
     schedule: isScheduleId(name) ? name : undefined,
     failed,

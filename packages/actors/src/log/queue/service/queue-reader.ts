@@ -4,7 +4,7 @@ import type { QueueRequest, SentStatus } from '../../common/queue.js'
 import { groupFailures } from './failed-jobs.js'
 import { JobLookup } from './job-lookup.js'
 import { DELAYED, DONE, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
-import { headersOf, newJobOf } from './queue-format.js'
+import { headersOf, JOB_HEADERS, newJobOf } from './queue-format.js'
 import type { ReadableLog } from './queue-records.js'
 import { QueueReplay } from './queue-replay.js'
 import { checkQueueRequest } from './queue-requests.js'
@@ -86,7 +86,7 @@ export class QueueReader {
     const yields = async (known: number, slot: number): Promise<boolean> => {
       const [record] = await this.#lookup.recordsOf(table, [slot])
       if (record === null) return false
-      const job = newJobOf(table.double(slot, NUMBER), record, headersOf(record[2]))
+      const job = newJobOf(table.double(slot, NUMBER), record, headersOf(record[JOB_HEADERS]))
       return yieldsId(table, settings, known, job, nowMs)
     }
     for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {

@@ -19,6 +19,9 @@ import type { JobRecord, QueueBatches, QueueLog } from '../../common/queue.js'
 import type { NewJob } from './job-table.js'
 import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-format.js'
 
+/** The record's index in the result of `Scanned.job`. */
+export const SCANNED_RECORD = 0
+
 export const SCAN_BYTES = 1024 * 1024
 export const LOOKUP_BYTES = 32 * 1024
 /** Up to this size, a loop copies faster than a native call. */
@@ -46,7 +49,7 @@ export class Scanned {
   }
 
   /** The record is a view, unless it `isKept`. */
-  job(isKept: boolean): [JobRecord, Record<string, unknown>] {
+  job(isKept: boolean): [record: JobRecord, headers: Record<string, unknown>] {
     const { region, parts } = this
     const { keyAt, keyLength } = parts
     const packed = this.#part(parts.headersAt, parts.headersLength, isKept)

@@ -17,6 +17,7 @@ import {
   type EntryHead,
   headersOf,
   itemsOf,
+  JOB_HEADERS,
   newJobOf,
   noteBytes,
   type Row,
@@ -152,9 +153,13 @@ export class QueueReplay {
   #applyRow([number, state, tries, crashes, timeMs, lease, note, copy, durationMs]: Row, offset: number): void {
     const { table } = this
     let slot = table.slotOf(number)
-    if (slot < 0 && copy !== undefined) slot = this.#add(newJobOf(number, copy, headersOf(copy[2])))
+    if (slot < 0 && copy !== undefined) slot = this.#add(newJobOf(number, copy, headersOf(copy[JOB_HEADERS])))
     // A part may have added the job, and has no headers.
-    else if (copy !== undefined && this.replacing !== undefined && newJobOf(number, copy, headersOf(copy[2])).replaces)
+    else if (
+      copy !== undefined &&
+      this.replacing !== undefined &&
+      newJobOf(number, copy, headersOf(copy[JOB_HEADERS])).replaces
+    )
       this.replacing.add(number)
     if (slot < 0) return
     table.setState(slot, state, crashes, timeMs)

@@ -70,7 +70,7 @@ function isBlock(value: unknown): boolean {
 }
 
 /** Each setting's check, and what it wants. */
-export const SETTING_RULES: Record<keyof QueueSettings, [Check, string]> = {
+export const SETTING_RULES: Record<keyof QueueSettings, [check: Check, expected: string]> = {
   concurrency: [isLimit, 'a positive integer, or Infinity'],
   concurrencyPerTenant: [isLimit, 'a positive integer, or Infinity'],
   ratePerSecond: [isWithin(1000 / DELAY_MS_MAX, Number.POSITIVE_INFINITY), 'a number above 0'],
@@ -82,11 +82,15 @@ export const SETTING_RULES: Record<keyof QueueSettings, [Check, string]> = {
   isPaused: [isBoolean, 'true or false'],
 }
 
+/** The index of the check in a setting's rule. */
+const RULE_CHECK = 0
+
 const areSettings: Check = (value) =>
   typeof value === 'object' &&
   value !== null &&
   Object.entries(value).every(
-    ([name, given]) => Object.hasOwn(SETTING_RULES, name) && SETTING_RULES[name as keyof QueueSettings][0](given),
+    ([name, given]) =>
+      Object.hasOwn(SETTING_RULES, name) && SETTING_RULES[name as keyof QueueSettings][RULE_CHECK](given),
   )
 
 const FIELDS: { [Op in QueueOp]: Record<keyof QueueCalls[Op][0], Check> } = {

@@ -18,6 +18,7 @@ import { type Answering, JobCalls } from './job-calls.js'
 import { ID_HASH, TRIES } from './job-table.js'
 import { packRows } from './pack-rows.js'
 import { QueueClearing } from './queue-clearing.js'
+import { OFFER_SEQUENCE, OFFER_WORKER } from './queue-format.js'
 import { QueueStore } from './queue-store.js'
 import { ANSWER_BYTES, QueueViews } from './queue-views.js'
 import { noRoomError, QueueWarnings } from './queue-warnings.js'
@@ -230,7 +231,7 @@ export class QueueService {
     const takes = workers.takeAnswered()
     const finished = this.#waits.takeFinished(state)
     const offered = takes.find(this.#isOffered)
-    const isOfferStale = store.offer !== null && !workers.has(store.offer[0])
+    const isOfferStale = store.offer !== null && !workers.has(store.offer[OFFER_WORKER])
     if (finished.length > 0) this.#resultMs = nowMs
     this.#isStartHeld =
       verdicts.length + answers.length + finished.length === 0 && this.#mayHoldStart(inbox, takes, offered, nowMs)
@@ -338,7 +339,10 @@ export class QueueService {
     const { offer, offered } = this.#store
     if (offer === null || !offered?.isValid || reply.cancelled.length + noticed.length > 0) return false
     return (
-      offer[0] === request.worker && offer[2] === request.sequence && granted.length === 1 && granted[0] === offered.job
+      offer[OFFER_WORKER] === request.worker &&
+      offer[OFFER_SEQUENCE] === request.sequence &&
+      granted.length === 1 &&
+      granted[0] === offered.job
     )
   }
 

@@ -29,7 +29,7 @@ import {
   WAITING,
 } from './job-table.js'
 import type { Lease } from './lease.js'
-import { noteBytes, type StoredNote, savedOf, withState } from './queue-format.js'
+import { FAILED_JOB, FAILED_SEQUENCE, noteBytes, type StoredNote, savedOf, withState } from './queue-format.js'
 import { ReadyJobs } from './ready-jobs.js'
 import { SlotIndex } from './slot-index.js'
 
@@ -249,7 +249,7 @@ export class QueueState {
   #maybeFailEarly(slot: number, { failed }: NewJob, nowMs: number): void {
     const job = this.table.double(slot, NUMBER)
     const lease = this.table.leases.get(job)
-    if (lease === undefined || failed?.[0] !== job || failed[1] !== lease.sequence) return
+    if (lease === undefined || failed?.[FAILED_JOB] !== job || failed[FAILED_SEQUENCE] !== lease.sequence) return
     this.endedEarly.push([lease.worker, job])
     this.end(slot, 'failed', nowMs, 0, [REDRIVEN_ERROR, null])
   }

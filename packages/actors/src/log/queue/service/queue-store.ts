@@ -15,7 +15,19 @@ import {
 } from './job-table.js'
 import { Lease } from './lease.js'
 import { type CleanerPort, QueueCleaner } from './queue-cleaner.js'
-import { encodeEntry, itemsOf, newJobOf, type Offer, type Row, rowOf, type StoredNote } from './queue-format.js'
+import {
+  encodeEntry,
+  itemsOf,
+  JOB_HEADERS,
+  JOB_ID,
+  newJobOf,
+  type Offer,
+  ROW_COPY,
+  ROW_NOTE,
+  type Row,
+  rowOf,
+  type StoredNote,
+} from './queue-format.js'
 import { LOOKUP_BYTES, type QueueRecords, SCAN_BYTES, type Scanned } from './queue-records.js'
 import { type Duplicates, QueueReplay } from './queue-replay.js'
 import { QueueRoom } from './queue-room.js'
@@ -153,7 +165,7 @@ export class QueueStore {
     if (this.#writing !== undefined && (isOverdue(job) || job.schedule !== undefined)) return false
     const slot = state.admit(job, nowMs)
     this.arrived++
-    if (stored[2] !== null && slot >= 0) this.#checkHeader(stored[0], headers)
+    if (stored[JOB_HEADERS] !== null && slot >= 0) this.#checkHeader(stored[JOB_ID], headers)
     // A successor must be able to start the job in the last entry's state.
     this.offered ??= { job: job.number, isValid: slot >= 0 && !this.hasChanges && state.isStartable(slot) }
     // The earlier service may have handed this job out before it wrote the next entry, and before a later record replaced it.
@@ -316,8 +328,9 @@ export class QueueStore {
     // A power failure must not keep the trim, and lose the copies.
     const offset = await this.#log.append(batch, trims)
     rows.forEach((row, index) => {
-      if (row.length > 6 && row[6] !== undefined) table.setDouble(slots[index], NOTE_AT, row[6] === null ? -1 : offset)
-      if (row.length > 7) table.setDouble(slots[index], RECORD_AT, offset)
+      if (row.length > ROW_NOTE && row[ROW_NOTE] !== undefined)
+        table.setDouble(slots[index], NOTE_AT, row[ROW_NOTE] === null ? -1 : offset)
+      if (row.length > ROW_COPY) table.setDouble(slots[index], RECORD_AT, offset)
     })
     this.lookup.onWritten(table, rows)
     this.#written = { offset, bytes: batch.length, trims }

@@ -12,6 +12,7 @@ import {
 } from '../../common/queue.js'
 import type { JobLookup } from './job-lookup.js'
 import { DONE, type JobTable, NOTE_AT, NUMBER, RUNNING, TENANT, TIME_MS, TRIES, WAITING } from './job-table.js'
+import { JOB_HEADERS, JOB_ID, JOB_TIMESTAMP, JOB_VALUE, NOTE_SAVED } from './queue-format.js'
 
 /** The limit on the inputs and notes in one answer, unless it has only one job. */
 export const ANSWER_BYTES = 8 * 1024 * 1024
@@ -94,13 +95,13 @@ export class QueueViews {
       attempts: table.int(slot, TRIES) + Number(state === RUNNING || state === DONE),
       timeMs: table.double(slot, TIME_MS),
       progress: state === RUNNING ? this.#progressOf(job) : null,
-      record: record && [record[0], record[1], own(record[2]), own(record[3])],
+      record: record && [record[JOB_ID], record[JOB_TIMESTAMP], own(record[JOB_HEADERS]), own(record[JOB_VALUE])],
       note: Array.isArray(note) ? errorIn(note) : own(note),
       // A damaged result must not pass for none.
       isNoteLost: note === null && table.double(slot, NOTE_AT) >= 0,
       isCancelling: table.leases.get(job)?.isCancelled === true,
     }
-    if (Array.isArray(note) && note[2] !== undefined) sent.saved = new Uint8Array(note[2])
+    if (Array.isArray(note) && note[NOTE_SAVED] !== undefined) sent.saved = new Uint8Array(note[NOTE_SAVED])
     if (state === RUNNING && table.hasLostId(slot)) sent.isSuperseded = true
     const durationMs = record === null ? undefined : table.durationMsOf(slot)
     if (durationMs !== undefined) sent.durationMs = durationMs
@@ -125,6 +126,10 @@ export class QueueViews {
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       return [null]
     })
-    return { id: record?.[0] ?? null, startedMs: table.double(oldest, TIME_MS), worker: table.leases.get(job)!.worker }
+    return {
+      id: record?.[JOB_ID] ?? null,
+      startedMs: table.double(oldest, TIME_MS),
+      worker: table.leases.get(job)!.worker,
+    }
   }
 }

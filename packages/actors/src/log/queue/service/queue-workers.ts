@@ -239,7 +239,10 @@ export class QueueWorkers {
     const worker = this.#workerOf(id, call.process)
     worker.beat?.resolve(null)
     Object.assign(worker, { beat: call, host, pid })
-    if (withdrawn) this.#withdraw(worker, withdrawn[0], withdrawn[1], this.#port.clock.dateMs())
+    if (withdrawn) {
+      const [sequence, started] = withdrawn
+      this.#withdraw(worker, sequence, started, this.#port.clock.dateMs())
+    }
     if (blocked) this.#takeBack(worker, blocked, this.#port.clock.dateMs())
   }
 
