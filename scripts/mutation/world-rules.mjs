@@ -222,7 +222,7 @@ export const WORLD_RULES = [
   ]),
   rule('a node that first started without --join detects the wrong cluster', [
     'node/membership/joining',
-    '«!isError(answer)» ||',
+    'if («!isOtherClusterError(answer)»)',
     'true',
   ]),
   rule('a peer that cannot hear this node does not count as alive', [

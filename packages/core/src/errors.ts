@@ -123,7 +123,17 @@ export function isWalrusError(error: unknown): error is WalrusError {
 
 /** Checks an internal invariant. A failure is a bug in Walrus, never a user error. */
 export function assert(condition: boolean, invariant: string): asserts condition {
-  if (!condition) throw new Error(`invariant broken: ${invariant}`)
+  if (!condition) throw brokenInvariant(invariant)
+}
+
+/** The error of a failed `assert`. A field marks it, because a class would not survive the error codec or a second copy of this module. */
+export function brokenInvariant(invariant: string): Error {
+  return Object.assign(new Error(`invariant broken: ${invariant}`), { isBrokenInvariant: true })
+}
+
+/** Whether one of Walrus's own assertions has failed. */
+export function isBrokenInvariant(error: unknown): boolean {
+  return isError(error) && 'isBrokenInvariant' in error
 }
 
 /** The error's `code`, such as `ENOSPC`, or 'UNKNOWN'. */

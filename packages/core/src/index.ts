@@ -159,6 +159,8 @@ export { DENIAL_CODES, deniedInDoubt, isDenial } from './denials.js'
 export { decodeError, type EncodedError, encodeError } from './error-codec.js'
 export {
   assert,
+  brokenInvariant,
+  isBrokenInvariant,
   isDiskFull,
   isFaultOfProcess,
   isWalrusError,

@@ -1,7 +1,7 @@
 // An uncaught error normally kills its thread and all entities in it. In the shared threads that run entities, it instead fails only the
 // entity that it can be traced to. The application's own threads are not affected.
 
-import { isError } from '@walrus-log/core'
+import { isBrokenInvariant } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
 import { relayWarnings, reportedErrors, warnAtFailure } from '../runtime/threads/thread-warnings.js'
 import type { Cell } from '../system/kernel/cell.js'
@@ -45,7 +45,8 @@ function topicNames(): string {
 function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void {
   // If the application has its own listener, leave the error to it.
   if (process.listenerCount('uncaughtException') > 1) return
-  if (isOwnFault(error)) throw error
+  // After one of Walrus's own assertions has failed, the thread's state cannot be trusted.
+  if (isBrokenInvariant(error)) throw error
   const incarnation = traces.getStore()?.incarnation
   if (incarnation?.isEntity) {
     warn(`the entity ${JSON.stringify(incarnation.name)} threw an uncaught error`, error)
@@ -57,11 +58,6 @@ function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void 
     tracing.isOn = true
     warn(`an entity of ${topicNames()} caused an unhandled rejection`, error)
   } else throw error
-}
-
-/** Whether one of Walrus's own assertions has failed, in which case the thread's state cannot be trusted. */
-function isOwnFault(error: unknown): boolean {
-  return isError(error) && error.message.startsWith('invariant broken')
 }
 
 /** Whether this thread runs only entities. If not, the error may have come from another actor, and the thread has to restart. */

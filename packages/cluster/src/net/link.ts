@@ -6,7 +6,14 @@ import { type CloseReason, type Connection, closeReasonOf, type Dial, KEEP_ALIVE
 import { encodeMessage, FRAME_BYTES_MAX, MessageReader, writeCompact, writeMessage } from './wire/binary-protocol.js'
 import { GatheredWrites } from './wire/gathered-writes.js'
 import { Inflow } from './wire/inflow.js'
-import type { Hello, LinkRefusal, NodeMessage, ProgressReceipt, RefusalMessage } from './wire/messages.js'
+import {
+  type Hello,
+  type LinkRefusal,
+  type NodeMessage,
+  OTHER_CLUSTER,
+  type ProgressReceipt,
+  type RefusalMessage,
+} from './wire/messages.js'
 import { SHORT_VERSION } from './wire/short-messages.js'
 
 export type { Address } from './wire/messages.js'
@@ -34,6 +41,9 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024
 const MOVING_MS = 3000
 /** Progress is tracked only for replication messages of at least this size. */
 const TRACKED_BYTES_MIN = 16 * 1024
+
+/** The index of the method's name in a call. */
+const CALL_NAME = 2
 
 type First = Hello | RefusalMessage
 
@@ -179,6 +189,7 @@ export class Link {
     if ('refused' in message) {
       const refusal: LinkRefusal = { reason: String(message.refused), isFinal: message.isFinal === true }
       if (message.code === 'UNAUTHENTICATED') refusal.code = message.code
+      if (refusal.reason.includes(OTHER_CLUSTER)) refusal.isOtherCluster = true
       this.#events.onRefused(refusal)
       this.#socket.destroy()
       return true
@@ -207,7 +218,7 @@ export class Link {
         ? writeCompact(this.#socket, message)
         : writeMessage(this.#socket, message, undefined, true)
     this.sentBytes += bytes
-    const isQueueCall = message.to === 'answerer' && message.call[2] === 'queue'
+    const isQueueCall = message.to === 'answerer' && message.call[CALL_NAME] === 'queue'
     if (message.to === 'copy' || message.to === 'route' || isQueueCall) this.#writes.gather()
     else this.#writes.flush()
     if (bytes >= TRACKED_BYTES_MIN && message.to === 'copy')

@@ -1,11 +1,13 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { decodeError, encodeError } from '@walrus-log/core'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
 import { type NodeMethods, runNodeCall } from '#cluster/net/calls/node-calls.js'
+import { isOtherClusterError } from '#cluster/net/calls/single-call.js'
 import { Links, versionRefusal } from '#cluster/net/links.js'
 import { encodeMessage } from '#cluster/net/wire/binary-protocol.js'
-import { type NodeMessage, PROTOCOL_VERSION, type Versions } from '#cluster/net/wire/messages.js'
+import { type LinkRefusal, type NodeMessage, PROTOCOL_VERSION, type Versions } from '#cluster/net/wire/messages.js'
 import { until } from './node-processes.js'
 
 afterEach(() => void vi.useRealTimers())
@@ -16,13 +18,13 @@ interface End {
   refusals: string[]
 }
 
-function linksOf(node: number, version = PROTOCOL_VERSION): End {
+function linksOf(node: number, version = PROTOCOL_VERSION, check = (): LinkRefusal | undefined => undefined): End {
   const heard: NodeMessage[] = []
   const refusals: string[] = []
   const links = new Links({
     machine: thisMachine,
     hello: () => ({ version, node, generation: 1, disk: String(node), cluster: 'c' }),
-    check: () => undefined,
+    check,
     onMessage: (_from, message) => heard.push(message),
     answer: async () => null,
     onRefused: ({ reason }) => refusals.push(reason),
@@ -180,4 +182,28 @@ test('a node runs a call from another node only if the call is known and its arg
     expect(() => run(name)).toThrow('UNKNOWN_MESSAGE: ')
   }
   for (const args of [[], ['2'], [0], [2, 3]]) expect(() => run('drain', ...args)).toThrow('INVALID_ARGUMENT: ')
+})
+
+test.each([
+  ['its greeting', { version: PROTOCOL_VERSION, node: 2, generation: 1, disk: '2', cluster: 'd' }, true],
+  ['its refusal', { refused: 'node 2 belongs to another cluster' }, true],
+  ['no other refusal', { refused: 'this node has no secret' }, false],
+])('a node of another cluster is recognised by %s', async (_, message, isOtherCluster) => {
+  const { links } = linksOf(1, PROTOCOL_VERSION, () => ({ reason: 'any words', isFinal: false, isOtherCluster: true }))
+  const server = createServer(
+    (socket) =>
+      void socket
+        .on('error', () => {})
+        .resume()
+        .write(encodeMessage(message)),
+  )
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
+  const error = await links
+    .at(address)
+    .status()
+    .catch((error: Error) => error)
+  expect(error).toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(isOtherClusterError(decodeError(encodeError(error)))).toBe(isOtherCluster)
 })

@@ -42,6 +42,10 @@ describe('refusalOf', () => {
 
   it('temporarily refuses a node from another cluster', () => {
     const reason = expect.stringContaining('belongs to another cluster')
-    expect(refusalOf({ ...hello, cluster: 'd' }, own, catalog)).toEqual({ reason, isFinal: false })
+    expect(refusalOf({ ...hello, cluster: 'd' }, own, catalog)).toEqual({
+      reason,
+      isFinal: false,
+      isOtherCluster: true,
+    })
   })
 })

@@ -35,8 +35,8 @@ export function lockDirectory(directory: string): DirectoryLock {
   return holding((keep) => {
     const descriptor = keep(openLockFile(directory))
     if (!lock(descriptor, directory)) {
-      const isShared = share(descriptor, directory)
-      throw lockedBy(descriptor, directory, isShared ? SHARED_REMEDY : EXCLUSIVE_REMEDY)
+      if (!share(descriptor, directory)) throw lockedBy(descriptor, directory, EXCLUSIVE_REMEDY)
+      throw Object.assign(lockedBy(descriptor, directory, SHARED_REMEDY), { isShared: true })
     }
     becomeWriter(directory, descriptor, keep)
     warnOfUnreliableLocks(directory)
@@ -81,7 +81,7 @@ export function ownSharedDirectory(directory: string): OwnerLock {
 
 /** Whether `lockDirectory` has failed because processes have the directory open as a shared log. */
 export const isSharedLock = (error: unknown): boolean =>
-  systemErrorCode(error) === 'LOCKED' && (error as Error).message.endsWith(SHARED_REMEDY)
+  systemErrorCode(error) === 'LOCKED' && (error as { isShared?: unknown }).isShared === true
 
 /** Whether processes have the directory open as a shared log. Takes its lock for a moment, so call it only if that is held, or just was. */
 export function isDirectoryShared(directory: string): boolean {

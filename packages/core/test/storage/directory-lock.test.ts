@@ -6,7 +6,8 @@ import os from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { lockDirectory } from '#core/storage/directory-lock.js'
+import { decodeError, encodeError } from '#core/error-codec.js'
+import { isSharedLock, lockDirectory, shareDirectory } from '#core/storage/directory-lock.js'
 import { tryLockFile } from '#core/storage/file-lock.js'
 import { isLockHeld, lockHolder } from '#core/storage/lock-holder.js'
 import { refusal } from '../support/partition.js'
@@ -33,6 +34,18 @@ async function holderOf(directory: string): Promise<ChildProcess> {
 }
 
 describe('a directory lock', () => {
+  it('marks the error for a shared directory with a field, which survives the error codec', () => {
+    const directory = temporaryDirectory()
+    const errorWhile = (lock: { release(): void }): Error => {
+      const error = refusal('LOCKED', () => lockDirectory(directory))
+      lock.release()
+      return error
+    }
+    const shared = errorWhile(shareDirectory(directory))
+    expect(isSharedLock(decodeError({ ...encodeError(shared), message: 'other words' }))).toBe(true)
+    expect(isSharedLock(errorWhile(lockDirectory(directory)))).toBe(false)
+  })
+
   it('blocks a second opener in the same process until it is released', () => {
     const directory = temporaryDirectory()
     const lock = lockDirectory(directory)

@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { brokenInvariant, WalrusError } from '@walrus-log/core'
 import { ActorTimers, setReceiveTimeout } from './actor-timers.js'
 import { addressKey } from './address.js'
 import { type Cell, ENDED, type MessageRouter, RUNNING, type Table } from './cell.js'
@@ -30,7 +30,7 @@ export class IncarnationContext {
     context: object,
     make: (kernel: KernelParts, cell: Cell) => Router,
   ): Router {
-    if (!(#cell in context)) throw new Error('invariant broken: a router is set up by its kernel')
+    if (!(#cell in context)) throw brokenInvariant('a router is set up by its kernel')
     const router = make(context.#kernel, context.#cell)
     context.#cell.more.router = router
     return router
@@ -38,7 +38,7 @@ export class IncarnationContext {
 
   /** For built-in actors that use their kernel directly. */
   static partsOf(context: object): { kernel: KernelParts; cell: Cell } {
-    if (!(#cell in context)) throw new Error('invariant broken: a context is made by its kernel')
+    if (!(#cell in context)) throw brokenInvariant('a context is made by its kernel')
     return { kernel: context.#kernel, cell: context.#cell }
   }
 

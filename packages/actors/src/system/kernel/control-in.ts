@@ -1,3 +1,4 @@
+import { brokenInvariant } from '@walrus-log/core'
 import { absentError } from './absence.js'
 import type { Address } from './address.js'
 import { addressKey } from './address.js'
@@ -116,7 +117,7 @@ export function onControl(kernel: Receivers, from: number, message: ControlMessa
       kernel.outbox.forget({ thread: from, slot: a, life: b })
       break
     default:
-      throw new Error(`invariant broken: a control message of kind ${kind} from thread ${from}`)
+      throw brokenInvariant(`a control message of kind ${kind} from thread ${from}`)
   }
 }
 

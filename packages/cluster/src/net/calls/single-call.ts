@@ -1,6 +1,6 @@
 // Makes one call on its own connection, for a caller that knows an address but not which node is there.
 
-import { WalrusError } from '@walrus-log/core'
+import { isError, WalrusError, type WalrusErrorCode } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import { SECRETS_MAX } from '../../security/secret.js'
 import { nameOf } from '../addresses.js'
@@ -49,11 +49,11 @@ async function attempt({ machine, address, timeoutMs, dial, check, ask }: Single
           limit?.cancel()
           const objection = check(hello, link!)
           if (objection === undefined) return void machine.soon(send)
-          reject(new WalrusError(objection.code, objection.refusal.reason))
+          reject(refusalError(objection.code, objection.refusal))
           return objection.refusal
         },
-        onRefused: ({ reason, code }) => {
-          if (code === undefined) reject(new WalrusError('INVALID_ARGUMENT', reason))
+        onRefused: (refusal) => {
+          if (refusal.code === undefined) reject(refusalError('INVALID_ARGUMENT', refusal))
           else isUnauthenticated = true
         },
         onClosed: (ending, denial) => {
@@ -73,6 +73,13 @@ async function attempt({ machine, address, timeoutMs, dial, check, ask }: Single
     link?.close()
   }
 }
+
+function refusalError(code: WalrusErrorCode, { reason, isOtherCluster }: LinkRefusal): WalrusError {
+  return Object.assign(new WalrusError(code, reason), isOtherCluster && { isOtherCluster })
+}
+
+/** Whether `callOnce` has failed because the node belongs to another cluster than the calling node. */
+export const isOtherClusterError = (error: unknown): boolean => isError(error) && 'isOtherCluster' in error
 
 const notConnected = (reason: string): WalrusError =>
   new WalrusError('NOT_CONNECTED', `${reason}; start a node there, or pass the address of another node`)

@@ -86,7 +86,12 @@ export interface LinkRefusal {
   isFinal: boolean
   /** The other side's credentials are missing or invalid, so retrying with the same ones is useless. */
   code?: 'UNAUTHENTICATED'
+  /** The two nodes belong to different clusters. It is not sent: see `OTHER_CLUSTER`. */
+  isOtherCluster?: true
 }
+
+/** A node usually learns this from the other's greeting. A `RefusalMessage` has only these words for it, as in 0.7.0, so they must not change. */
+export const OTHER_CLUSTER = 'belongs to another cluster'
 
 export interface RefusalMessage {
   refused: string

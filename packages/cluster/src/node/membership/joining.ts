@@ -1,12 +1,13 @@
-import { isError, isWalrusError, WalrusError } from '@walrus-log/core'
+import { isWalrusError, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
 import { type NodeEntry, nodeKey, STORE_KEY } from '../../metadata/catalog.js'
 import { STARTS_KEY } from '../../metadata/cluster-starts.js'
 import { OWN_FEATURES } from '../../metadata/features.js'
 import { isLoopback, isWildcard, nameOf } from '../../net/addresses.js'
 import type { JoinResult } from '../../net/calls/node-calls.js'
+import { isOtherClusterError } from '../../net/calls/single-call.js'
 import { type Links, reasonOf } from '../../net/links.js'
-import type { Address, Hello } from '../../net/wire/messages.js'
+import { type Address, type Hello, OTHER_CLUSTER } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, isTlsOnly } from '../options.js'
 import type { PartDependencies } from '../part.js'
 import type { Securing } from '../security/securing.js'
@@ -14,7 +15,7 @@ import { CURSORS_PARTITION } from '../topics.js'
 import { isAdopted } from './adoption.js'
 import type { DiskStamp } from './disk-stamp.js'
 import type { NodeMembership } from './membership.js'
-import { OTHER_CLUSTER, otherDisk, storeMismatch } from './node-admission.js'
+import { otherDisk, storeMismatch } from './node-admission.js'
 
 /** How long an empty node without `join` waits for an existing cluster to contact it, before it founds one. */
 const FOUNDING_MS = 1000
@@ -103,7 +104,7 @@ async function requireOwnPeers(peers: readonly Address[], membership: NodeMember
 
 /** Returns a fatal error if the member at that address answered that it belongs to another cluster. */
 function wrongClusterError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
-  if (!isError(answer) || !answer.message.includes(OTHER_CLUSTER)) return undefined
+  if (!isOtherClusterError(answer)) return undefined
   const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or joined a different cluster; start it with an empty directory and --join, and keep this one if clients have written to it`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
 }

@@ -5,10 +5,10 @@ import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
 import { featuresOfGreeting } from '../../metadata/features.js'
 import { nameOf } from '../../net/addresses.js'
-import { type Address, type Hello, type LinkRefusal, VERSIONS } from '../../net/wire/messages.js'
+import { type Address, type Hello, type LinkRefusal, OTHER_CLUSTER, VERSIONS } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, hasSecret } from '../options.js'
 import { beginIncarnation, featureError, type NodeIdentity, writeIdentity } from './identity.js'
-import { OLDER_COPY, OTHER_CLUSTER, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
+import { OLDER_COPY, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
 
 /** The part of the failure detector that is needed to handle a second process with a member's id. */
 export interface Peers {

@@ -1,5 +1,5 @@
 import type { Catalog } from '../../metadata/catalog.js'
-import type { Hello, LinkRefusal } from '../../net/wire/messages.js'
+import { type Hello, type LinkRefusal, OTHER_CLUSTER } from '../../net/wire/messages.js'
 import type { NodeIdentity } from './identity.js'
 
 /**
@@ -13,7 +13,7 @@ export function refusalOf(hello: Hello, own: NodeIdentity, catalog: Catalog | un
   const forNow = (reason: string): LinkRefusal => ({ reason, isFinal: false })
   const forEver = (reason: string): LinkRefusal => ({ reason, isFinal: true })
   if (own.cluster !== '' && cluster !== '' && cluster !== own.cluster)
-    return forNow(`node ${own.node} ${OTHER_CLUSTER}`)
+    return { ...forNow(`node ${own.node} ${OTHER_CLUSTER}`), isOtherCluster: true }
   // CLI commands identify themselves as node 0.
   if (catalog === undefined || node === 0) return undefined
   if (catalog.isRemoved(node))
@@ -51,8 +51,6 @@ export const storeNeeded = (node: number, url: string): string =>
   `this cluster keeps records in the object store ${url}; start node ${node} with that store (--store, or the option store), and with a release that supports it`
 
 export const OLDER_COPY = 'was started from an older copy of its directory'
-
-export const OTHER_CLUSTER = 'belongs to another cluster'
 
 export const otherDisk = (node: number): string =>
   `node ${node} has another disk in this cluster; mount that disk, or start it with a new id and an empty directory, then 'walrus cluster remove ${node}'`
