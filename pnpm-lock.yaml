@@ -150,6 +150,9 @@ importers:
       '@walrus-log/store':
         specifier: workspace:*
         version: link:../packages/store
+      '@walrus-log/test':
+        specifier: workspace:*
+        version: link:../test
       comlink:
         specifier: 4.4.2
         version: 4.4.2
@@ -506,6 +509,27 @@ importers:
       walrus-log:
         specifier: workspace:*
         version: link:../..
+
+  test:
+    devDependencies:
+      '@walrus-log/actors':
+        specifier: workspace:*
+        version: link:../packages/actors
+      '@walrus-log/cluster':
+        specifier: workspace:*
+        version: link:../packages/cluster
+      '@walrus-log/core':
+        specifier: workspace:*
+        version: link:../packages/core
+      '@walrus-log/kafka':
+        specifier: workspace:*
+        version: link:../packages/kafka
+      '@walrus-log/store':
+        specifier: workspace:*
+        version: link:../packages/store
+      walrus-log:
+        specifier: workspace:*
+        version: link:..
 
 packages:
 

@@ -1,6 +1,7 @@
 packages:
   - packages/*
   - bench
+  - test
   - examples
   - examples/nest
   - examples/pino-transport

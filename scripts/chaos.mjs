@@ -33,7 +33,7 @@ const directory = mkdtempSync(join(tmpdir(), 'walrus-chaos-'))
 const say = (line) => process.stderr.write(`${line}\n`)
 
 async function signalCluster() {
-  const { Chaos } = await import('../packages/cluster/test/chaos/chaos.js')
+  const { Chaos } = await import('../test/chaos/chaos.js')
   const chaos = new Chaos(directory, random, say)
   process.on('exit', () => chaos.kill())
   return chaos.run(Number(values.seconds))

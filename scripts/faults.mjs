@@ -10,7 +10,7 @@ const CAMPAIGNS = {
   kills: ['WALRUS_KILLS', 'packages/actors/test/log/crash.test.ts'],
   damaged: ['WALRUS_DAMAGED_VARIANTS', 'packages/actors/test/log/damaged-directory.test.ts'],
   stories: ['WALRUS_MODEL_RUNS', 'packages/actors/test/model/whole-log.test.ts'],
-  upgrades: ['WALRUS_UPGRADES', 'packages/cluster/test/released/upgrade.test.ts'],
+  upgrades: ['WALRUS_UPGRADES', 'test/released/upgrade.test.ts'],
 }
 const { values } = readOptions(
   'Runs the fault tests with real files and threads, for the given number of iterations.',

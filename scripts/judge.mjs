@@ -1,12 +1,12 @@
-// Judges a cluster from outside, by what its applications saw during crashes and network partitions (packages/cluster/test/judge).
+// Judges a cluster from outside, by what its applications saw during crashes and network partitions (test/judge).
 // Exits with 1 if the run fails, and with 2 if it has no verdict.
 
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { FAULT_NAMES, SIGNAL_NAMES, scheduleOf } from '../packages/cluster/test/judge/faults.js'
-import { NoVerdict } from '../packages/cluster/test/judge/verdict.js'
+import { FAULT_NAMES, SIGNAL_NAMES, scheduleOf } from '../test/judge/faults.js'
+import { NoVerdict } from '../test/judge/verdict.js'
 import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { EXIT_INTERRUPTED } from './child.mjs'
 import { readOptions, refuse } from './options.mjs'
@@ -32,7 +32,7 @@ const earlier = values.mixed ? resolve(process.env['WALRUS_EARLIER_BUILD'] ?? bu
 // The nodes and applications would inherit a developer's secret, token or store.
 for (const name of Object.keys(process.env)) if (/^(AWS|WALRUS)_/.test(name)) delete process.env[name]
 const { seededRandom } = await import('../packages/actors/dist/testkit/random.js')
-const { Judge } = await import('../packages/cluster/test/judge/judge.js')
+const { Judge } = await import('../test/judge/judge.js')
 
 const directory = mkdtempSync(join(tmpdir(), 'walrus-judge-'))
 /** @param {string} line */

@@ -1,14 +1,14 @@
-// Cuts the power of real file systems under a working log, and checks the disks that could remain (packages/cluster/test/power).
+// Cuts the power of real file systems under a working log, and checks the disks that could remain (test/power).
 // Exits with 1 after a fault or without the required evidence, and with 0 if this machine cannot run it.
 
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { Exploration } from '../packages/cluster/test/power/exploration.js'
-import { canMount, FILE_SYSTEMS, whyUnsupported } from '../packages/cluster/test/power/file-systems.js'
-import { SABOTAGES, SCENARIOS } from '../packages/cluster/test/power/scenarios.js'
-import { WORK } from '../packages/cluster/test/power/work.js'
-import { Workplace } from '../packages/cluster/test/power/workplace.js'
+import { Exploration } from '../test/power/exploration.js'
+import { canMount, FILE_SYSTEMS, whyUnsupported } from '../test/power/file-systems.js'
+import { SABOTAGES, SCENARIOS } from '../test/power/scenarios.js'
+import { WORK } from '../test/power/work.js'
+import { Workplace } from '../test/power/workplace.js'
 import { runChild } from './child.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { prepare } from './prepare.mjs'

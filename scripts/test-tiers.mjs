@@ -29,8 +29,8 @@ export const NEEDS = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'a build of the last release': below(`${CLUSTER}/released`, 'busy-queue revised-jobs shared upgrade wal'),
-  'a build without queues': [`${CLUSTER}/released/queues`],
+  'a build of the last release': below('test/released', 'busy-queue revised-jobs shared upgrade wal'),
+  'a build without queues': ['test/released/queues'],
 }
 
 /** @type {Record<Tier, string[]>} */
@@ -40,7 +40,8 @@ export const ENTRIES = {
     ...below(CORE, 'cursor format log segment'),
     ...below(ACTORS, 'kernel simulation journal/simulation'),
     ...below(`${ACTORS}/entities`, 'failing-alone own-offsets source-marks'),
-    ...below(CLUSTER, 'smoke metadata raft relay replication client world/world runbook/pages'),
+    ...below('test', 'smoke runbook/pages'),
+    ...below(CLUSTER, 'metadata raft relay replication client world/world'),
     ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls'),
     ...below(STORE, 'protocol simulation s3/settings s3/check-store'),
     ...below(KAFKA, 'groups wire/codec server/connections server/authentication'),
@@ -57,7 +58,8 @@ export const ENTRIES = {
   deep: [
     ...Object.values(NEEDS).flat(),
     // Long procedures on real processes.
-    ...below(CLUSTER, 'runbook chaos controller/running'),
+    ...below('test', 'runbook chaos'),
+    `${CLUSTER}/controller/running`,
     ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),
     ...below(
       `${CLUSTER}/nodes`,
@@ -109,7 +111,7 @@ function testFilesIn(folder) {
 }
 
 /** All test files, relative to the root. */
-export const testFiles = () => ['packages', 'examples', 'scripts', 'bench'].flatMap(testFilesIn)
+export const testFiles = () => ['packages', 'test', 'examples', 'scripts', 'bench'].flatMap(testFilesIn)
 
 /** @param {string} entry @param {string} file */
 export const matches = (entry, file) => file === `${entry}.test.ts` || file.startsWith(`${entry}/`)

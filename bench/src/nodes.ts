@@ -1,15 +1,12 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { connect } from 'node:net'
-import { dirname, join } from 'node:path'
-import { createInterface } from 'node:readline'
+import { COMMAND_FILE, launchNode } from '@walrus-log/test/launch-node'
 import type { Walrus } from 'walrus-log'
 import { Cluster } from 'walrus-log'
 
-const manifest = createRequire(import.meta.url).resolve('walrus-log/package.json')
-export const COMMAND = join(dirname(manifest), 'dist/command/main.js')
+export const COMMAND = COMMAND_FILE
 
 export interface ServedNode {
   process: ChildProcess
@@ -31,18 +28,8 @@ export class ServedCluster {
 
   async start(id: number): Promise<void> {
     const [member] = this.nodes.values()
-    const join = member === undefined ? [] : ['--join', `127.0.0.1:${member.raftPort}`]
-    const flags = ['--node-id', `${id}`, '--data-dir', this.#directory, '--client-port', '0', '--raft-port', '0']
-    const child = spawn(process.execPath, [COMMAND, 'serve', ...flags, ...this.#flags, ...join], {
-      stdio: ['ignore', 'pipe', 'ignore'],
-    })
-    for await (const line of createInterface(child.stdout)) {
-      const ports = /clients at .*:(\d+), nodes at .*:(\d+)/.exec(line)
-      if (ports === null) continue
-      this.nodes.set(id, { process: child, clientPort: Number(ports[1]), raftPort: Number(ports[2]) })
-      return
-    }
-    throw new Error(`node ${id} did not start`)
+    const { child, ready } = launchNode({ id, dataDir: this.#directory, joinPort: member?.raftPort }, this.#flags)
+    this.nodes.set(id, { process: child, ...(await ready) })
   }
 
   get processIds(): number[] {

@@ -1,4 +1,4 @@
-// Builds an earlier release or commit, for the tests in packages/cluster/test/released and for the benchmarks.
+// Builds an earlier release or commit, for the tests in test/released and for the benchmarks.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'

@@ -1,7 +1,7 @@
 // What the benchmarks that compare builds have in common.
 
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { launchNode, launchWalrus } from '../../test/support/launch-node.js'
 
 /**
  * Starts three nodes, which are killed when this process exits. Resolves to their client ports.
@@ -10,18 +10,16 @@ import { once } from 'node:events'
  * @param {string} directory
  */
 export async function startNodes(command, directory) {
-  /** @type {string[][]} */
+  /** @type {import('../../test/support/launch-node.js').NodePorts[]} */
   const ports = []
-  for (const id of ['1', '2', '3']) {
-    const flags = ['--node-id', id, '--data-dir', directory, '--client-port', '0', '--raft-port', '0']
-    if (id !== '1') flags.push('--join', `127.0.0.1:${ports[0][1]}`)
-    const node = spawn(process.execPath, [command, 'serve', ...flags], { stdio: ['ignore', 'pipe', 'ignore'] })
-    process.prependListener('exit', () => node.kill('SIGKILL'))
-    const [line] = await once(node.stdout, 'data')
-    ports.push([...String(line).matchAll(/:(\d+)/g)].map(([, port]) => port))
+  const options = { commandFile: command }
+  for (const id of [1, 2, 3]) {
+    const { child, ready } = launchNode({ id, dataDir: directory, joinPort: ports[0]?.raftPort }, [], options)
+    process.prependListener('exit', () => child.kill('SIGKILL'))
+    ports.push(await ready)
   }
-  await once(spawn(process.execPath, [command, 'cluster', 'wait', '--cluster', `127.0.0.1:${ports[0][0]}`]), 'exit')
-  return ports.map(([client]) => Number(client))
+  await once(launchWalrus(['cluster', 'wait', '--cluster', `127.0.0.1:${ports[0].clientPort}`], options), 'exit')
+  return ports.map(({ clientPort }) => clientPort)
 }
 
 /** Operations per millisecond. @param {() => Promise<number>} run resolves to the number of operations performed */

@@ -183,7 +183,7 @@ export const WORLD_RULES = [
     ]),
   ),
   inTest(
-    'released/former-cursors',
+    'test/released/former-cursors',
     'earlier version',
     rule('GET waits for the cursors of an earlier version', [
       'node/api/groups',

@@ -67,7 +67,7 @@ export const RUNTIMES = {
   'macos-stand-in': async () => ({
     title: `Node ${process.version} with a stand-in for macOS`,
     command: [process.execPath],
-    env: preloading(join(root, 'packages/cluster/test/macos/macos-stand-in.cjs')),
+    env: preloading(join(root, 'test/macos/macos-stand-in.cjs')),
   }),
 }
 

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join, sep } from 'node:path'
 import { expect, it } from 'vitest'
-import { FOLDERS } from '../../packages/cluster/test/released/folders.js'
+import { FOLDERS } from '../../test/released/folders.js'
 import { RELEASES } from '../bench/earlier-build.mjs'
 import { packageFolders, root } from '../prepare.mjs'
 import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
@@ -9,7 +9,7 @@ import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
 const codesIn = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, code]) => code).sort()
 
-const folders = ['.', 'bench', 'docs', 'examples'].map((name) => join(root, name))
+const folders = ['.', 'bench', 'docs', 'examples', 'test'].map((name) => join(root, name))
 const pages = [
   ...[...folders, ...subfolders('docs'), ...subfolders('examples'), ...packageFolders()].flatMap(pagesIn),
   ...sourceReadmes(),
@@ -27,7 +27,7 @@ it('every earlier version in the changelog has a commit and stored data, and the
   expect(Object.keys(RELEASES).reverse()).toEqual(earlier)
   for (const version of earlier) {
     expect(RELEASES[version]).toMatch(new RegExp(`^${FOLDERS[version]}`))
-    expect(existsSync(join(root, 'packages/cluster/test/released', FOLDERS[version], 'data.tar.gz'))).toBe(true)
+    expect(existsSync(join(root, 'test/released', FOLDERS[version], 'data.tar.gz'))).toBe(true)
     expect(read('docs/operating/upgrading.md')).toContain(`| ${version} | \`${FOLDERS[version]}\` |`)
   }
   for (const folder of [root, ...packageFolders()])
@@ -61,13 +61,15 @@ it('every path in ARCHITECTURE.md refers to a folder or to exactly one file', ()
     'packages/kafka/test',
     'packages/cluster/test',
     'packages/command/test',
+    'test',
   ]
   expect(strayPathsOf(join(root, 'ARCHITECTURE.md'), root, sources)).toEqual([])
 })
 
 it('every source path mentioned in the docs exists', () => {
   const trees = packageFolders().flatMap((folder) => [join(folder, 'src'), join(folder, 'test')])
-  const files = [...trees, join(root, 'scripts'), join(root, 'bench/src')]
+  const suites = subfolders('test').filter((folder) => basename(folder) !== 'node_modules')
+  const files = [...trees, ...suites, join(root, 'scripts'), join(root, 'bench/src')]
     .filter((tree) => existsSync(tree))
     .flatMap((tree) => readdirSync(tree, { recursive: true, encoding: 'utf8' }).map((name) => join(tree, name)))
   // Pages may leave out `src`, and any leading folders.

@@ -17,7 +17,10 @@ import {
 } from '../test-tiers.mjs'
 
 const read = (file: string) => readFileSync(join(root, file), 'utf8')
-const sources = [...packageFolders().map((folder) => join(folder, 'test')), join(root, 'scripts/test')]
+const suites = readdirSync(join(root, 'test'), { withFileTypes: true })
+  .filter((entry) => entry.isDirectory() && entry.name !== 'node_modules')
+  .map((entry) => join(root, 'test', entry.name))
+const sources = [...packageFolders().map((folder) => join(folder, 'test')), ...suites, join(root, 'scripts/test')]
   .flatMap((folder) => readdirSync(folder, { recursive: true, withFileTypes: true }))
   .filter((entry) => /\.[cm]?[jt]s$/.test(entry.name))
   .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'))

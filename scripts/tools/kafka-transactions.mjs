@@ -9,14 +9,16 @@ import path from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { reservePort } from '../../packages/cluster/test/support/ports.js'
+import { launchWalrus, serveWords } from '../../test/support/launch-node.js'
 import { EXIT_INTERRUPTED } from '../child.mjs'
 import { readOptions, refuse } from '../options.mjs'
-import { prepare, root } from '../prepare.mjs'
+import { prepare } from '../prepare.mjs'
 import { CHEAP_JVM, franzGoStage, java, kcat, python, SOURCES } from './kafka-clients.mjs'
 import { startProxy } from './kafka-proxy.mjs'
 
 /** @typedef {import('./kafka-clients.mjs').Command} Command */
 /** @typedef {import('node:child_process').ChildProcess} ChildProcess */
+/** @typedef {{ words: (string | number)[] }} WalrusCommand */
 
 /** Input `n` has the key `n % KEYS`. These keys reach all partitions. */
 const KEYS = 20
@@ -54,11 +56,8 @@ const STAGES = {
 /** Inherited WALRUS_ variables could point to other logs and clusters. */
 const ENV = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('WALRUS_')))
 
-/** @param {(string | number)[]} args @returns {Command} */
-const walrus = (...args) => ({
-  file: process.execPath,
-  args: [path.join(root, 'dist/command/main.js'), ...args.map(String)],
-})
+/** @param {(string | number)[]} words @returns {WalrusCommand} */
+const walrus = (...words) => ({ words })
 
 /** @type {Set<ChildProcess>} */
 const children = new Set()
@@ -108,18 +107,23 @@ class Run {
     fs.appendFileSync(path.join(this.directory, 'script.log'), `${new Date().toISOString()} ${line}\n`)
   }
 
-  /** @param {string} logName @param {Command} command */
-  spawn(logName, { file, args, env }) {
+  /** @param {string} logName @param {Command | WalrusCommand} command */
+  spawn(logName, command) {
     if (this.isOver) throw new Error('the run is over')
     const log = fs.openSync(path.join(this.directory, `${logName}.log`), 'a')
-    const child = spawn(file, args, { cwd: this.directory, env: { ...ENV, ...env }, stdio: ['pipe', 'pipe', log] })
+    /** @type {import('node:child_process').SpawnOptions} */
+    const options = { cwd: this.directory, env: ENV, stdio: ['pipe', 'pipe', log] }
+    const child =
+      'words' in command
+        ? launchWalrus(command.words, options)
+        : spawn(command.file, command.args, { ...options, env: { ...ENV, ...command.env } })
     fs.closeSync(log)
     children.add(child)
     child.on('exit', () => children.delete(child))
     return /** @type {import('node:child_process').ChildProcessWithoutNullStreams} */ (child)
   }
 
-  /** Runs a command to its end, and resolves to its output. @param {string} what @param {Command} command */
+  /** Runs a command to its end, and resolves to its output. @param {string} what @param {Command | WalrusCommand} command */
   async call(what, command, input = '') {
     const child = this.spawn('script', command)
     child.stdin.on('error', () => {}).end(input)
@@ -138,6 +142,8 @@ class Run {
     const server = this.servers[index]
     if (server.child !== undefined && children.has(server.child)) return
     const advertised = `127.0.0.1:${server.proxyPort}`
+    const { clientPort, raftPort } = server
+    const joinPort = index === 0 ? undefined : this.servers[0].raftPort
     const command =
       this.nodes === 0
         ? walrus(
@@ -152,10 +158,8 @@ class Run {
             PARTITIONS,
           )
         : walrus(
-            ...['serve', '--data-dir', 'data', '--node-id', index + 1, '--threads', 1],
-            ...['--raft-port', server.raftPort, '--client-port', server.clientPort],
+            ...serveWords({ id: index + 1, dataDir: 'data', clientPort, raftPort, joinPort }, ['--threads', 1]),
             ...['--kafka-port', server.kafkaPort, '--kafka-advertise', advertised, '--kafka-partitions', PARTITIONS],
-            ...(index === 0 ? [] : ['--join', `127.0.0.1:${this.servers[0].raftPort}`]),
           )
     const child = this.spawn(`server-${index + 1}`, command)
     server.child = child

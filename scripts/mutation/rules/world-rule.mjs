@@ -11,9 +11,16 @@ import { LEASE_RULES } from '../lease-rules.mjs'
  * @typedef {{ name: string, places: Place[], test?: [string, string], story?: Story }} WorldRule
  */
 
-/** The path of a rule's test from the root. `@command/ask` is in the command package; the default is the cluster package. @param {string} file */
-export const testFile = (file) =>
-  `${file.startsWith('@') ? file.replace(/^@(\w+)/, 'packages/$1/test') : `packages/cluster/test/${file}`}.test.ts`
+/**
+ * The path of a rule's test from the root. `@command/ask` is in the command package, and `test/smoke/smoke` is a suite of the whole
+ * product. The default is the cluster package.
+ *
+ * @param {string} file
+ */
+export function testFile(file) {
+  if (file.startsWith('test/')) return `${file}.test.ts`
+  return `${file.startsWith('@') ? file.replace(/^@(\w+)/, 'packages/$1/test') : `packages/cluster/test/${file}`}.test.ts`
+}
 
 /** @param {string} name @returns {Place} */
 function leaseRule(name) {

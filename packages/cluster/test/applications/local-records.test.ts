@@ -2,8 +2,8 @@
 
 import { defineJournaledActor, type SubscribedRecord, type Walrus } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
-import { numbers } from '../face/hosts.js'
 import { settingOf } from '../programs/programs.js'
+import { numbers } from '../support/numbers.js'
 import { World } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
 

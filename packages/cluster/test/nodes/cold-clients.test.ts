@@ -3,9 +3,10 @@ import { loadState } from '@walrus-log/core'
 import { expect, test, vi } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
+import { programUrl } from '../../../../test/face/hosts.js'
 import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
-import { appendNumbers, numbers, programUrl, sorted } from '../face/hosts.js'
+import { appendNumbers, numbers, sorted } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 test('a consumer group and a scan read records that exist only in the object store', async () => {

@@ -6,7 +6,7 @@ import { thisMachine } from '#cluster/machine.js'
 import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { startFaultProxy } from '../../../store/test/support/fault-proxy.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
-import { appendNumbers, numbers } from '../face/hosts.js'
+import { appendNumbers, numbers } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 test('a consumer backs off between reads that the store refuses, and misses no record', async () => {

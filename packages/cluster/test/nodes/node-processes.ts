@@ -13,6 +13,7 @@ import { createSecretFile } from '#cluster/security/secret-file.js'
 import type { NodeMode } from '#cluster/security/status.js'
 import { makeToken } from '#cluster/security/token.js'
 import { tokenKeysOf } from '#cluster/security/token-entries.js'
+import { readyPortsIn, serveWords } from '../../../../test/support/launch-node.js'
 import { type CommandResult, type RunningCommand, startWalrus } from '../../../command/test/support/walrus-command.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
 import { waiting } from '../../../core/test/support/waiting.js'
@@ -134,14 +135,13 @@ export class NodeProcesses {
   /** Waits until clients can connect to a node. */
   async ready(id: number, command: RunningCommand): Promise<NodePlace> {
     const ready = await until(`node ${id} is ready`, async () => {
-      const found = /clients at [^ ]+:(\d+), nodes at [^ ]+:(\d+)/.exec(command.output.stdout)
-      if (found === null && command.child.exitCode !== null)
+      const ports = readyPortsIn(command.output.stdout)
+      if (ports === undefined && command.child.exitCode !== null)
         return { refusal: `node ${id} ended: ${command.output.stderr}` }
-      return found === null ? undefined : { ports: found.slice(1).map(Number) }
+      return ports && { ports }
     })
     if (ready.refusal !== undefined) throw new Error(ready.refusal)
-    const [clientPort, raftPort] = ready.ports as [number, number]
-    const place = { ...this.places.get(id)!, clientPort, raftPort }
+    const place = { ...this.places.get(id)!, ...ready.ports }
     this.places.set(id, place)
     return place
   }
@@ -154,20 +154,14 @@ export class NodeProcesses {
     const last = { clientPort: 0, raftPort: 0, dataDir: this.#dir, ...this.places.get(id) }
     const place = { ...last, ...(dataDir !== undefined && { dataDir }), ...ports }
     this.places.set(id, place)
-    const flags = {
-      '--node-id': id,
-      '--data-dir': place.dataDir,
-      '--client-port': place.clientPort,
-      '--raft-port': place.raftPort,
-      ...(join === undefined ? {} : { '--join': `127.0.0.1:${this.places.get(join)!.raftPort}` }),
-    }
+    const joinPort = join === undefined ? undefined : this.places.get(join)!.raftPort
     const addresses = peers.flatMap((port) => ['--initial-peer', `127.0.0.1:${port}`])
     const mode = security ?? this.#modes.get(id) ?? this.#mode
     this.#modes.set(id, mode)
     const secret = mode === 'none' ? [] : ['--secret-file', this.secretFile]
     if (mode === 'allow-plain') secret.push('--allow-plain')
-    const all = [...Object.entries(flags).flat().map(String), ...addresses, ...secret, ...extraFlags]
-    const command = startWalrus(['serve', ...all], {
+    const words = serveWords({ id, ...place, joinPort }, [...addresses, ...secret, ...extraFlags])
+    const command = startWalrus(words, {
       env: {
         WALRUS_MAX_SEGMENT_ENTRIES: '150',
         WALRUS_MONITOR_CHECK_MS: '100',

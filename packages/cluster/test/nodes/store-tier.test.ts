@@ -8,7 +8,7 @@ import { folderId } from '#cluster/node/tier/open-bucket.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
-import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
+import { appendNumbers, numbers, valuesOf } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { NodeProcesses, until } from './node-processes.js'
 

@@ -2,9 +2,9 @@
 
 import { readSync } from 'node:fs'
 import { Walrus } from 'walrus-log'
-import account from '../face/programs/account.js'
+import account from '../../../../test/face/programs/account.js'
 
-const ACCOUNT_URL = new URL('../face/programs/account.js', import.meta.url)
+const ACCOUNT_URL = new URL('../../../../test/face/programs/account.js', import.meta.url)
 const [directory, options] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(1))
 const walrus = await Walrus.open(directory, { shared: true })

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { valuesOf } from '../face/hosts.js'
+import { valuesOf } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { kill, openShared } from './sharers.js'
 

@@ -9,7 +9,7 @@ import { expect, test, vi } from 'vitest'
 import { HostMirror } from '#cluster/shared/host-mirror.js'
 import { until } from '../../../core/test/support/waiting.js'
 import { memoryServer } from '../../../store/test/support/memory-server.js'
-import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
+import { appendNumbers, numbers, valuesOf } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { kill, openShared, startSharer } from './sharers.js'
 

@@ -17,7 +17,7 @@ import { decodeLocal, encodeMessage } from '#cluster/net/wire/binary-protocol.js
 import { FrameReader } from '#cluster/net/wire/frame-reader.js'
 import { commonVersion, GREETING_BYTES_MAX, VERSIONS } from '#cluster/shared/protocol.js'
 import { machineOf } from '#cluster/shared/this-machine.js'
-import { valuesOf } from '../face/hosts.js'
+import { valuesOf } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { openShared } from './sharers.js'
 

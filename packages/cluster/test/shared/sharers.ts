@@ -4,10 +4,14 @@ import { type OpenOptions, Walrus, type WalrusEvent } from '@walrus-log/actors'
 import { onTestFinished } from 'vitest'
 
 /** Opens the log in this process. Several opens behave like several processes, except that they cannot be killed. */
-export async function openShared(directory: string, options: OpenOptions = {}) {
+export async function openShared(
+  directory: string,
+  options: OpenOptions = {},
+  entry: Pick<typeof Walrus, 'open'> = Walrus,
+) {
   const events: WalrusEvent[] = []
   const onEvent = (event: WalrusEvent) => void events.push(event)
-  const walrus = await Walrus.open(directory, { shared: true, isGuest: true, writerThreadsMax: 1, onEvent, ...options })
+  const walrus = await entry.open(directory, { shared: true, isGuest: true, writerThreadsMax: 1, onEvent, ...options })
   onTestFinished(() => walrus.close().catch(() => {}))
   return Object.assign(walrus, { events })
 }

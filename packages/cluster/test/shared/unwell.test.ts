@@ -6,7 +6,7 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { until } from '../../../core/test/support/waiting.js'
-import { valuesOf } from '../face/hosts.js'
+import { valuesOf } from '../support/numbers.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { kill, openShared, startSharer } from './sharers.js'
 

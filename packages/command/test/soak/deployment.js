@@ -3,7 +3,8 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Member } from '../../../cluster/test/chaos/member.js'
+import { Member } from '../../../../test/chaos/member.js'
+import { serveWords } from '../../../../test/support/launch-node.js'
 import { reservePort } from '../../../cluster/test/support/ports.js'
 
 /** @typedef {import('./probe.js').Usage & { lanes?: number }} Usage */
@@ -40,10 +41,9 @@ export class Deployment {
     for (let id = 1; id <= nodes; id++) {
       const [raft, client, kafka] = [await reservePort(), await reservePort(), await reservePort()]
       ports.push({ raft, client, kafka })
-      const flags = ['--node-id', id, '--data-dir', this.dataDirectory]
-      flags.push('--raft-port', raft, '--client-port', client, '--kafka-port', kafka)
-      if (id > 1) flags.push('--join', `127.0.0.1:${ports[0].raft}`)
-      await this.#start(`node ${id}`, NODE, ['serve', ...flags.map(String)])
+      const joinPort = id > 1 ? ports[0].raft : undefined
+      const node = { id, dataDir: this.dataDirectory, clientPort: client, raftPort: raft, joinPort }
+      await this.#start(`node ${id}`, NODE, serveWords(node, ['--kafka-port', kafka]))
     }
     const addresses = ports.map(({ client }) => `127.0.0.1:${client}`)
     const kafkaPort = options.shared ? await reservePort() : ports[0]?.kafka

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'
 import path from 'node:path'
 import { Writable } from 'node:stream'
@@ -7,11 +7,12 @@ import { onTestFinished } from 'vitest'
 import type { IngestSummary } from '#cluster/index.js'
 import { runCommandLine } from '#command/command-line.js'
 import { Output } from '#command/output/output.js'
+import { COMMAND_FILE, launchWalrus } from '../../../../test/support/launch-node.js'
 import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
 import { waiting } from '../../../core/test/support/waiting.js'
 
-export const commandFile = fileURLToPath(new URL('../../../../dist/command/main.js', import.meta.url))
+export const commandFile = COMMAND_FILE
 
 const launcherFile = fileURLToPath(new URL('./launcher.mjs', import.meta.url))
 
@@ -47,13 +48,14 @@ export interface StartOptions {
 export function startWalrus(commandArguments: string[], options: StartOptions = {}): RunningCommand {
   const { launchersCount = 0, cwd, atEnd = onTestFinished } = options
   const env = { ...process.env, WALRUS_DATA_DIR: undefined, DEBUG: undefined, ...options.env }
-  const files = [...Array.from({ length: launchersCount }, () => launcherFile), options.commandFile ?? commandFile]
-  const child = spawn(process.execPath, [...files, ...commandArguments], {
+  const child = launchWalrus(commandArguments, {
+    commandFile: options.commandFile,
+    nodeArguments: Array.from({ length: launchersCount }, () => launcherFile),
     env,
     cwd,
     stdio: 'pipe',
     detached: hasGroups,
-  })
+  }) as ChildProcessWithoutNullStreams
   const output = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output.stdout += text

@@ -5,10 +5,14 @@ import { decodeBatches } from '../support/batches.js'
 import { errorName, KafkaClient } from '../support/client.js'
 
 /** Starts a listener on a free port. Unless the test passes `onEvent`, any error event fails the test. */
-export async function listening(walrus: Walrus, options: KafkaOptions = {}): Promise<KafkaListener> {
+export async function listening(
+  walrus: Walrus,
+  options: KafkaOptions = {},
+  listen = listenKafka,
+): Promise<KafkaListener> {
   const errors: KafkaEvent[] = []
   const onEvent = (event: KafkaEvent): void => void (event.type !== 'refused' && errors.push(event))
-  const kafka = await listenKafka(walrus, { port: 0, onEvent, ...options })
+  const kafka = await listen(walrus, { port: 0, onEvent, ...options })
   onTestFinished(async () => {
     await kafka.close()
     expect(errors).toEqual([])

@@ -8,8 +8,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { Walrus } from 'walrus-log'
+import { Member } from '../../../../test/chaos/member.js'
 import { checkConsistent, checkFinished, readBooks, unfinished } from '../../../cluster/test/bank/oracle.js'
-import { Member } from '../../../cluster/test/chaos/member.js'
 import { startFaultProxy } from '../support/fault-proxy.js'
 
 /** @typedef {import('../../../cluster/test/bank/oracle.js').Books} Books */

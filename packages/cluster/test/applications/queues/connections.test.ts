@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { numbers } from '../../face/hosts.js'
+import { numbers } from '../../support/numbers.js'
 import type { SimulatedSocket } from '../../world/sockets.js'
 import { type Holder, QUEUE, type QueueScene, queueStory } from './scene.js'
 

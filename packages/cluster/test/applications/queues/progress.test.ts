@@ -3,7 +3,7 @@
 import { readWholeFile, systemErrorCode, verifyLog } from '@walrus-log/core'
 import { afterEach, expect, test, vi } from 'vitest'
 import { ReplicatedQueueLog } from '#cluster/node/api/queue-log.js'
-import { numbers } from '../../face/hosts.js'
+import { numbers } from '../../support/numbers.js'
 import { start } from '../../world/events.js'
 import type { WorldNode } from '../../world/world.js'
 import type { WorldStore } from '../../world/world-store.js'

@@ -1,7 +1,7 @@
 import type { Walrus } from '@walrus-log/actors'
 import { systemErrorCode } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { numbers } from '../../face/hosts.js'
+import { numbers } from '../../support/numbers.js'
 import { start } from '../../world/events.js'
 import type { WorldNode } from '../../world/world.js'
 import { story } from '../denials-scene.js'

@@ -2,7 +2,7 @@ import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/que
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { QUEUE_POLL_MS } from '#cluster/net/calls/node-calls.js'
 import { Links } from '#cluster/net/links.js'
-import { numbers } from '../../face/hosts.js'
+import { numbers } from '../../support/numbers.js'
 import { start } from '../../world/events.js'
 import type { WorldNode } from '../../world/world.js'
 import { QUEUE, type QueueScene, queueStory } from './scene.js'

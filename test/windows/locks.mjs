@@ -1,0 +1,42 @@
+// Uses the locks, and fails if anything fails.
+import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import { createRequire } from 'node:module'
+import path from 'node:path'
+import { lockDirectory, lockTemporaryFile, ownSharedDirectory, shareDirectory } from '@walrus-log/core'
+
+const dir = process.argv[2]
+const addon = createRequire(new URL('../../packages/core/package.json', import.meta.url))(
+  `fs-native-extensions/prebuilds/win32-${process.arch}/fs-native-extensions.node`,
+)
+
+/** Releases up to 0.6.0 lock the whole file. @param {boolean} isExclusive */
+function lockAsEarlierRelease(isExclusive) {
+  const descriptor = fs.openSync(path.join(dir, 'LOCK'), 'r+')
+  addon.tryLock(descriptor, 0, 0, isExclusive)
+  return { release: () => fs.closeSync(descriptor) }
+}
+
+for (const lock of [lockDirectory, shareDirectory]) {
+  const held = lock(dir)
+  assert.throws(() => lockAsEarlierRelease(true), { code: 'EAGAIN' })
+  held.release()
+  const earlier = lockAsEarlierRelease(true)
+  assert.throws(() => lock(dir), { code: 'LOCKED' })
+  earlier.release()
+}
+
+// When it is refused, 0.6.0 shares the file for a moment, to see whether the log is shared.
+for (const held of [shareDirectory(dir), lockAsEarlierRelease(false), ownSharedDirectory(dir)]) held.release()
+
+const file = path.join(dir, 'temporary')
+const first = lockTemporaryFile(file)
+const onlooker = fs.openSync(file, 'r')
+first?.release()
+assert.equal(lockTemporaryFile(file), undefined)
+fs.closeSync(onlooker)
+const second = lockTemporaryFile(file)
+assert.ok(second)
+fs.rmSync(file)
+second.release()
+assert.ok(lockTemporaryFile(file))
