@@ -104,6 +104,9 @@ export async function rollUp(root, tsc) {
   const values = await import(pathToFileURL(join(root, 'dist/index.js')).href)
 
   // ESM and CommonJS share one library, and so one set of types. They are CommonJS, as TypeScript before 5.8 cannot require ESM types.
-  writeFileSync(join(root, 'dist/index.d.cts'), [withTypeExports(readFileSync(file, 'utf8'), values), ...extensions].join('\n'))
+  writeFileSync(
+    join(root, 'dist/index.d.cts'),
+    [withTypeExports(readFileSync(file, 'utf8'), values), ...extensions].join('\n'),
+  )
   writeFileSync(join(root, 'dist/index.d.ts'), "export * from './index.cjs'\n")
 }

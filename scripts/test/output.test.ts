@@ -8,7 +8,16 @@ it('a missing declaration forces a new type check, and output without a source f
   const folder = mkdtempSync(join(tmpdir(), 'walrus-scripts-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   for (const name of ['src', 'dist']) mkdirSync(join(folder, name))
-  for (const name of ['src/a.ts', 'src/b.ts', 'dist/a.js', 'dist/b.js', 'dist/a.d.ts', 'dist/b.d.ts', 'dist/old.js', 'dist/.tsbuildinfo'])
+  for (const name of [
+    'src/a.ts',
+    'src/b.ts',
+    'dist/a.js',
+    'dist/b.js',
+    'dist/a.d.ts',
+    'dist/b.d.ts',
+    'dist/old.js',
+    'dist/.tsbuildinfo',
+  ])
     writeFileSync(join(folder, name), '')
   removeStaleOutput(folder)
   const isThere = () => ['dist/a.js', 'dist/old.js', 'dist/.tsbuildinfo'].map((name) => existsSync(join(folder, name)))

@@ -24,7 +24,7 @@ function* exportsOf(packageName: string, exported: Record<string, unknown>): Gen
     if (typeof value !== 'function' || !value.prototype) continue
     for (const member of Object.getOwnPropertyNames(value.prototype)) yield `${packageName}: ${name}.${member}`
   }
-  const types = fs.readFileSync(new URL(`../../packages/${packageName}/dist/index.d.ts`, import.meta.url), 'utf8')
+  const types = fs.readFileSync(new URL(`../../packages/${packageName}/src/index.ts`, import.meta.url), 'utf8')
   for (const [, names] of types.matchAll(/^export (?:type )?\{([^}]*)\}/gm))
     for (const name of names.split(',')) yield `${packageName}: ${name.trim().replace(/^(type |.* as )/, '')}`
   for (const [, name] of types.matchAll(/^export (?:declare )?(?:interface|type|class) (\w+)/gm))

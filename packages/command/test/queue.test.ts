@@ -1,7 +1,7 @@
 // `walrus queue`, on a closed log and beside an application.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { Cluster, listenConsole, Walrus } from '../../../dist/index.js'
+import { Cluster, listenConsole, Walrus } from 'walrus-log'
 import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { openLog, startOutage, startQueue } from '../../console/test/support/logs.js'

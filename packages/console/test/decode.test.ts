@@ -1,7 +1,7 @@
 // The application's `decode` function.
 
 import { expect, test } from 'vitest'
-import { type Decode, findKey, listenConsole, searchTopic } from '../../../dist/index.js'
+import { type Decode, findKey, listenConsole, searchTopic } from 'walrus-log'
 import { call } from './support/http.js'
 import { openLog } from './support/logs.js'
 import { shared } from './support/shared.js'

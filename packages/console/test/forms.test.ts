@@ -1,7 +1,7 @@
 // Clicks through the forms that send a record and edit a dead letter.
 
 import { expect, test } from 'vitest'
-import { listenConsole } from '../../../dist/index.js'
+import { listenConsole } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, row, sharedBrowser, shows, visit } from './support/browser.js'
 import { openLog, valuesIn } from './support/logs.js'

@@ -6,7 +6,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Locator, Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { consoleHandler, defineJournaledActor, listenConsole, Walrus } from '../../../dist/index.js'
+import { consoleHandler, defineJournaledActor, listenConsole, Walrus } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import {
   act,

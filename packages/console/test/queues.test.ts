@@ -1,7 +1,7 @@
 // How the console shows and changes queues.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { findKey, listenConsole, Walrus, WalrusError } from '../../../dist/index.js'
+import { findKey, listenConsole, Walrus, WalrusError } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, clipped, row, sharedBrowser, shows, violations, visit } from './support/browser.js'
 import { call } from './support/http.js'

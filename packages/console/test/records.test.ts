@@ -1,8 +1,6 @@
 // Tests the formatting of values, paging, and the coverage that searches report.
 
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { type RecordPage, readPage } from '#console/records/browse.js'
-import { showBytes, showValue } from '#console/records/shown.js'
 import {
   findKey,
   type ReadOptions,
@@ -10,7 +8,9 @@ import {
   type SearchResult,
   type ShownRecord,
   searchTopic,
-} from '../../../dist/index.js'
+} from 'walrus-log'
+import { type RecordPage, readPage } from '#console/records/browse.js'
+import { showBytes, showValue } from '#console/records/shown.js'
 import { check, fc } from '../../core/test/support/property.js'
 import { openLog, startIncident, UNLUCKY } from './support/logs.js'
 import { shared } from './support/shared.js'

@@ -2,7 +2,7 @@
 
 import { PassThrough } from 'node:stream'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { listenConsole, type Walrus } from '../../../dist/index.js'
+import { listenConsole, type Walrus } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { inFlightText } from '../../command/dist/admin/group-text.js'
 import { Output } from '../../command/dist/output/output.js'

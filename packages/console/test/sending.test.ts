@@ -1,7 +1,7 @@
 // Sending a record and editing a dead letter, as the page calls them.
 
 import { describe, expect, test } from 'vitest'
-import { type Codec, defineJournaledActor, listenConsole, type Topic, Walrus } from '../../../dist/index.js'
+import { type Codec, defineJournaledActor, listenConsole, type Topic, Walrus } from 'walrus-log'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { memoryServer } from '../../store/test/support/memory-server.js'
 import { call } from './support/http.js'

@@ -1,7 +1,7 @@
 // The console behind a web `Request`.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { consoleFetchHandler, type Walrus } from '../../../dist/index.js'
+import { consoleFetchHandler, type Walrus } from 'walrus-log'
 import { CALL_HEADERS } from './support/http.js'
 import { openLog, valuesIn } from './support/logs.js'
 import { shared } from './support/shared.js'

@@ -1,4 +1,4 @@
-// Listing and repairing records in flight. packages/cluster/test/face/deliveries.ts has the main test, for each kind of log.
+// Listing and repairing records in flight. test/face/deliveries.ts has the main test, for each kind of log.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { Walrus } from '../../../../dist/index.js'
+import { Walrus } from 'walrus-log'
 
 const [disk] = process.argv.slice(2)
 execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', disk])

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
-import { type Topic, Walrus } from '../../../../dist/index.js'
+import { type Topic, Walrus } from 'walrus-log'
 import { startBilling, UNLUCKY } from '../../../../examples/billing/billing.js'
 import { type AtEnd, temporaryDirectory } from '../../../cluster/test/support/temporary.js'
 
