@@ -114,7 +114,7 @@ export const IMPORT_RULES = {
     admin: 'wire .',
     server: 'wire . records groups offsets transactions admin',
     embedded: '@actors wire . records groups offsets admin server',
-    'index.ts': '**',
+    'index.ts': '@actors **',
   },
   cluster: {
     // Pure state machines.
