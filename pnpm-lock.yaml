@@ -119,6 +119,9 @@ importers:
       wabt:
         specifier: 1.0.39
         version: 1.0.39
+      zod:
+        specifier: 4.6.7
+        version: 4.6.7(patch_hash=c65892eb786ce82913bdd573c9dcd925e1bde071d37cf68a47b77178f93e662a)
     optionalDependencies:
       '@msgpackr-extract/msgpackr-extract-darwin-arm64':
         specifier: 3.0.7

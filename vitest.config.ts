@@ -2,16 +2,18 @@ import { relative } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { EVENTUALLY } from './packages/core/test/support/waiting.js'
-import { root } from './scripts/prepare.mjs'
+import { packageFolders, root } from './scripts/prepare.mjs'
 import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
-import { filesOf, secondsOf, sliceOf, testFiles, tiersRun, WORKERS } from './scripts/test-tiers.mjs'
+import { filesOf, secondsOf, sliceOf, tiersRun, WORKERS } from './scripts/test-tiers.mjs'
 import { timesReporter } from './scripts/vitest-times.mjs'
+
+const pathOf = (file: string): string => relative(root, file).replaceAll('\\', '/')
 
 /** Starts the longest files first, so that none runs alone at the end. */
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const timed = files.map((specification) => {
-      const file = relative(this.ctx.config.root, specification.moduleId).replaceAll('\\', '/')
+      const file = pathOf(specification.moduleId)
       return { specification, seconds: secondsOf(file, tiersRun(file, process.env)) }
     })
     return timed.sort((left, right) => right.seconds - left.seconds).map(({ specification }) => specification)
@@ -27,10 +29,14 @@ const RESOURCES = [
 /** Set by scripts/test.mjs. If it is unset, the files named on the command line run regardless of their tier. */
 const tier = process.env['WALRUS_TEST_TIER'] ?? 'all'
 const timesFile = process.env['WALRUS_TEST_TIMES']
-const files = { all: testFiles(), resources: RESOURCES }[tier] ?? [...filesOf(tier), ...sliceOf(process.env)]
+// A few patterns, because matching every file against a list of all the tests takes a second.
+const ALL = [...packageFolders().map((folder) => `${pathOf(folder)}/test`), 'test', 'examples', 'scripts'].map(
+  (folder) => `${folder}/**/*.test.ts`,
+)
+const files = { all: ALL, resources: RESOURCES }[tier] ?? [...filesOf(tier), ...sliceOf(process.env)]
 
 /** Started in a package's folder, Vitest runs that package's tests. They expect the root as their working directory. */
-const folder = relative(root, process.cwd()).replaceAll('\\', '/')
+const folder = pathOf(process.cwd())
 process.chdir(root)
 
 export default defineConfig({

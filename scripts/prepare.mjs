@@ -6,7 +6,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, 
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { changedMs, filesIn, removeStaleOutput, transpile } from './build/transpile.mjs'
 import { EXIT_INTERRUPTED, runChild } from './child.mjs'
 import { npmCommand } from './npm.mjs'
@@ -142,6 +142,9 @@ async function tsc(commandArguments) {
   process.exit(status)
 }
 
+/** A step's tools exist only after the install. The path is computed, or Vitest would load them with its configuration. @param {string} file */
+const loadStep = (file) => import(pathToFileURL(join(root, 'scripts/build', file)).href)
+
 /** Identifies the state of all that `dist` is built from. */
 function sourcesStamp() {
   const packages = packageFolders().filter((folder) => dirname(folder) === join(root, 'packages'))
@@ -194,11 +197,10 @@ export async function prepare({ withTypes = false } = {}) {
       removeStaleOutput(folder)
       await transpile(folder, settingsMs, tsc)
     }
-    // The tools of these steps are available only after the install.
-    await unlessCurrent('index.js', stamp, async () => (await import('./build/bundle.mjs')).bundle(root))
+    await unlessCurrent('index.js', stamp, async () => (await loadStep('bundle.mjs')).bundle(root))
     if (!withTypes) return
     await tsc(['-b'])
-    await unlessCurrent('index.d.cts', stamp, async () => (await import('./build/declarations.mjs')).rollUp(root, tsc))
+    await unlessCurrent('index.d.cts', stamp, async () => (await loadStep('declarations.mjs')).rollUp(root, tsc))
   } finally {
     closeSync(lock)
   }

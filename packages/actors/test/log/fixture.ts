@@ -13,6 +13,7 @@ import {
   WalrusError,
   type WalrusErrorCode,
 } from '#actors/index.js'
+import { WalrusError as UnbundledError } from '../../../core/dist/errors.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { EVENTUALLY } from '../../../core/test/support/waiting.js'
 
@@ -95,7 +96,8 @@ export async function expectRefusal(
   fields: Record<string, unknown> = {},
 ): Promise<void> {
   const error = await errorOf(typeof action === 'function' ? (async () => action())() : action)
-  expect(error).toBeInstanceOf(WalrusError)
+  // A log that was opened through single modules has their copy of the class.
+  expect(error).toBeInstanceOf(error instanceof UnbundledError ? UnbundledError : WalrusError)
   expect(error).toMatchObject({ code, ...fields })
 }
 

@@ -73,7 +73,6 @@ const calls: Record<string, (unset: object) => unknown> = {
     logOf().scan(await topicOf(), workerUrl('../scan-sum'), { reduce: (total: object) => total, ...unset }),
   SubscribeOptions: subscribed,
   HandlerOf: subscribed,
-  'Walrus.subscribe(options)': subscribed,
   SpawnOptions: (unset) => logOf().spawn(echo, unset),
   MailboxOptions: (unset) => logOf().spawn(echo, { mailbox: unset }),
   SupervisionOptions: (unset) => logOf().spawn(echo, { supervision: unset }),
@@ -99,7 +98,7 @@ const calls: Record<string, (unset: object) => unknown> = {
     (await logOf().storedEntities((await entities({})).topic)).list(unset)[Symbol.asyncIterator]().next(),
   ListRemindersOptions: async (unset) => (await logOf().storedEntities((await entities({})).topic)).reminders(unset),
   ListScheduledOptions: async (unset) => (await topicOf()).scheduled(unset),
-  EntitySubscribeOptions: async (unset) =>
+  'Walrus.subscribe(options)': async (unset) =>
     (await logOf().subscribe(await topicOf(), await entities({}), { group: 'group', ...unset })).stop(),
   ReminderOptions: async (unset) => {
     const reminding = defineJournaledActor<{ set(): void }, number, number>({

@@ -1,8 +1,7 @@
 // A worker and a wait for a result, when the service refuses their requests or a suspect never returns.
 
-import { WalrusError } from '@walrus-log/core'
 import { expect, test, vi } from 'vitest'
-import { type JobQueue, type TestKit, withTestKit } from '#actors/index.js'
+import { type JobQueue, type TestKit, WalrusError, withTestKit } from '#actors/index.js'
 import { expectRefusal, openLog } from '../log/fixture.js'
 
 const MINUTE_MS = 60_000
