@@ -6,9 +6,10 @@ import { isMainThread, parentPort, workerData } from 'node:worker_threads'
 const entry = (/** @type {string} */ name) => new URL(`../../../../dist/${name}`, import.meta.url)
 
 /** Any import of the store's code fails from here on. */
-const REFUSE_STORE = `export function resolve(name, context, next) {
-  if (/\\/store\\/|aws4/.test(name)) throw new Error('the store was loaded')
-  return next(name, context)
+const REFUSE_STORE = `export async function load(url, context, next) {
+  const loaded = await next(url, context)
+  if (/\\/lib\\/store|aws4/.test(url) || /function (storeSettings|checkStoreOption)\\b/.test(loaded.source)) throw new Error('the store was loaded')
+  return loaded
 }`
 
 /** @type {Record<string, (given: any) => Promise<unknown>>} */
