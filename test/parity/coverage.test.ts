@@ -15,7 +15,8 @@ const NOT_COMPARED: Record<string, string> = {
     'defineRemote defineRouter inTraceOf isActorRef isWalrusError partitionOfKey proxy wrapRemote',
   'decodes records that were already read': 'Batch Gap LogRecord',
   "runs inside an actor; test/face and the kit's own tests cover it": 'Journal Reminders',
-  'is implemented by the caller': 'JournaledOptions Migrations OpenTelemetryMeter PrometheusRegistry Subscriber',
+  'is implemented by the caller':
+    'HookMethods JournaledOptions Migrations OpenTelemetryMeter PrometheusRegistry Subscriber',
 }
 
 /** The exported functions, and the methods and getters of exported types as `Type.member`. Deprecated ones are left out. */

@@ -1,8 +1,9 @@
-// The options that choose the next record: limits for each key, coalescing, and shared slots.
+// The options that choose the next record: limits for each key, coalescing, and shared slots. One test spies on the scheduler, so the file
+// uses single modules instead of the bundle.
 
+import { type Deliver, type EachOptions, Slots, type TestKit, type Topic, withTestKit } from '@walrus-log/actors'
 import { RetryScheduler } from '@walrus-log/core'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type Deliver, type EachOptions, Slots, type TestKit, type Topic, withTestKit } from '#actors/index.js'
 import { readAll } from '../log/fixture.js'
 
 /** A record's key is the first character of its value, and '-' stands for no key. */

@@ -1,9 +1,12 @@
+import { createRequire } from 'node:module'
 import vm from 'node:vm'
 import { Region } from '@walrus-log/core'
-import { addExtension, Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { CODECS } from '#actors/log/values/codec.js'
 import { withStoredMaps } from '#actors/log/values/stored-map.js'
+
+// The application's copy. Outside the bundle, an import would give this test the codec's own.
+const { addExtension, Packr }: typeof import('msgpackr') = createRequire(import.meta.url)('msgpackr')
 
 const codec = CODECS.msgpack
 

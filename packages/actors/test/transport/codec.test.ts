@@ -1,13 +1,16 @@
+import { createRequire } from 'node:module'
 import { isDeepStrictEqual } from 'node:util'
 import { Region } from '@walrus-log/core'
 import fc from 'fast-check'
-import { addExtension, Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { MessageDecoder } from '#actors/system/transport/message-decoder.js'
 import { MessageEncoder } from '#actors/system/transport/message-encoder.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { check } from '../support/seeded.js'
 import { Ref, refs } from '../workers/transport-refs.js'
+
+// The application's copy. Outside the bundle, an import would give this test the codec's own.
+const { addExtension, Packr }: typeof import('msgpackr') = createRequire(import.meta.url)('msgpackr')
 
 const AT = 64
 
