@@ -75,7 +75,7 @@ function tagPrints(page: string): { text: string; expected: Record<string, strin
 function filesOf(page: string): Map<string, string> {
   const files = new Map<string, string>()
   for (const [, block] of page.matchAll(CODE_BLOCK)) {
-    const name = /^\/\/ ([\w.-]+\.js)\n/.exec(block)?.[1] ?? MAIN
+    const name = /^\/\/ ([\w.-]+\.m?js)\n/.exec(block)?.[1] ?? MAIN
     files.set(name, (files.get(name) ?? '') + block)
   }
   for (const name of [...files.keys()].filter((name) => name.endsWith('.test.js')))
