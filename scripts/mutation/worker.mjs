@@ -80,7 +80,7 @@ async function seedRunner() {
   const paths = (id) =>
     id
       .replace('#actors/index.js', 'walrus-log')
-      .replace(/^#(actors|store)/, (_, name) => pathToFileURL(`packages/${name}/dist`).href)
+      .replace(/^#(\w+)/, (_, name) => pathToFileURL(`packages/${name}/dist`).href)
   const input = Object.fromEntries(Object.entries(STORIES).map(([name, [file]]) => [name, resolve('packages', file)]))
   const [external, transform] = [[/^#/, /^@?walrus-log/], { target: 'es2022' }]
   await build({ input, platform: 'node', external, transform, tsconfig: false, output: { dir, paths } })
