@@ -1,5 +1,5 @@
-// Builds the JavaScript of `walrus-log` from the sources, as one graph: the main entry, the command, and the table of entries in
-// packages/actors/src/runtime/entries.ts. What the root's package.json does not list as a dependency is bundled.
+// Builds the JavaScript of `walrus-log` from the sources: the main entry, the command, and the table of entries in
+// packages/actors/src/runtime/entries.ts. All but the self-contained entries form one graph. A library is bundled unless the root's package.json lists it.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
