@@ -108,7 +108,7 @@ export const CONTENDERS: readonly Contender[] = [
     name: 'walrus',
     title: 'Walrus for Node, binary protocol',
     about:
-      '`walrus serve` with default settings. Each client is a separate producer. All run in one process, which sends records over one connection per node. With waiting clients, **it syncs less often than the bare loops**: in both, two replicas sync before each acknowledgement, but here the third syncs only every 10 ms or 256 KiB',
+      '`walrus serve` with default settings. Each client is a separate producer. All run in one process, which sends records over one connection per node. With waiting clients, **it syncs less often than the bare loops**: in both, two replicas sync before each acknowledgement, but here the third syncs only every 50 ms or 256 KiB',
     workloads: WORKLOADS,
     warmUpSeconds: 7,
     setUp: async () => ({
