@@ -4,7 +4,7 @@
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { FAULT_NAMES, SIGNAL_NAMES, scheduleOf } from '../test/judge/faults.js'
 import { NoVerdict } from '../test/judge/verdict.js'
 import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
@@ -27,7 +27,7 @@ const names = values.faults?.split(',') ?? possible
 for (const name of names) if (!possible.includes(name)) refuse(`Unknown fault '${name}'; --help lists the faults`)
 if (process.platform !== 'linux') refuse('The judge needs Linux, where every address of 127.0.0.0/8 is local')
 await prepare()
-const earlier = values.mixed ? resolve(process.env['WALRUS_EARLIER_BUILD'] ?? buildEarlier(LAST_RELEASE)) : undefined
+const earlier = values.mixed ? buildEarlier(LAST_RELEASE) : undefined
 
 // The nodes and applications would inherit a developer's secret, token or store.
 for (const name of Object.keys(process.env)) if (/^(AWS|WALRUS)_/.test(name)) delete process.env[name]

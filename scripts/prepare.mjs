@@ -17,9 +17,6 @@ export const cacheDirectory = join(root, 'node_modules/.cache')
 /** The file in which scripts/test.mjs stores a tier's results. @param {string} tier */
 export const resultsFileOf = (tier) => join(cacheDirectory, `vitest-results-${tier}.json`)
 
-/** Pinned here so that the scripts need only npm. The lockfile was written by this version. */
-const packageManager = 'pnpm@12.21.0'
-
 const stampFile = join(root, 'node_modules/.walrus-installed')
 
 /** How often to retry the build lock while another process holds it. */
@@ -92,6 +89,8 @@ function installStamp() {
 export async function install() {
   const stamp = installStamp()
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
+  // It is run through npx, so that the scripts need only npm.
+  const { packageManager } = readJson(join(root, 'package.json'))
   process.stderr.write(`Installing dependencies with ${packageManager}\n`)
   // Remove the stamp first, because an interrupted install leaves the tree in an unknown state.
   rmSync(stampFile, { force: true })

@@ -23,8 +23,8 @@ await install()
 rmSync(resultsFileOf(tier), { force: true })
 
 if (tier === 'deep') {
-  env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
-  env['WALRUS_BUILD_BEFORE_QUEUES'] ??= buildEarlier(BEFORE_QUEUES)
+  env['WALRUS_EARLIER_BUILD'] = buildEarlier(LAST_RELEASE)
+  env['WALRUS_BUILD_BEFORE_QUEUES'] = buildEarlier(BEFORE_QUEUES)
 }
 // Vitest builds the packages (vitest-setup.mjs).
 const status = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })

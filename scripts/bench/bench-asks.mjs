@@ -31,8 +31,7 @@ const { values } = readOptions(
   },
 )
 await prepare()
-const prebuilt = values.earlier === LAST_RELEASE && process.env['WALRUS_EARLIER_BUILD']
-const builds = [root, prebuilt || buildEarlier(values.earlier)]
+const builds = [root, buildEarlier(values.earlier)]
 // Each child has a listener.
 process.setMaxListeners(0)
 const scratch = mkdtempSync(join(tmpdir(), 'walrus-asks-'))

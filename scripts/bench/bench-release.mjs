@@ -4,7 +4,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { buildEarlier, LAST_RELEASE, RELEASES } from './earlier-build.mjs'
+import { buildEarlier, RELEASES } from './earlier-build.mjs'
 import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
 const PLACES = ['host', 'cluster']
@@ -30,8 +30,7 @@ if (places.some((place) => !PLACES.includes(place)))
 if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
 const earlier = values.earlier?.split(',') ?? Object.keys(RELEASES)
-const prebuilt = process.env['WALRUS_EARLIER_BUILD']
-const builds = [root, ...earlier.map((name) => (name === LAST_RELEASE && prebuilt) || buildEarlier(name))]
+const builds = [root, ...earlier.map(buildEarlier)]
 
 /** @param {import('node:child_process').ChildProcess} driver */
 const answerOf = async (driver) => (await once(driver, 'message'))[0]

@@ -18,8 +18,7 @@ const { values, positionals } = readOptions(
   'parts of the names of the starts (default: all)',
 )
 await prepare()
-const prebuilt = values.earlier === LAST_RELEASE && process.env['WALRUS_EARLIER_BUILD']
-const builds = [root, prebuilt || buildEarlier(values.earlier)]
+const builds = [root, buildEarlier(values.earlier)]
 const scratch = mkdtempSync(join(tmpdir(), 'walrus-starts-'))
 process.on('exit', () => rmSync(scratch, { recursive: true, force: true }))
 // Node 20 would read all of these certificates at each start.

@@ -24,13 +24,18 @@ export const BEFORE_QUEUES = '0.6.0'
 /** @param {string} earlier a release's version, or a commit */
 const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
+/** The variables that may name a built checkout of a release. @type {Record<string, string>} */
+const PREBUILT = { [LAST_RELEASE]: 'WALRUS_EARLIER_BUILD', [BEFORE_QUEUES]: 'WALRUS_BUILD_BEFORE_QUEUES' }
+
 /**
- * Exits if the commit cannot be built. The build is deleted when the process exits.
+ * Builds a commit, unless the environment names its build. Exits if it cannot be built. A new build is deleted when the process exits.
  *
  * @param {string} earlier a release's version, or a commit
  * @returns {string} the root of the built tree
  */
 export function buildEarlier(earlier) {
+  const prebuilt = Object.hasOwn(PREBUILT, earlier) && process.env[PREBUILT[earlier]]
+  if (prebuilt) return resolve(prebuilt)
   const directory = mkdtempSync(join(tmpdir(), 'walrus-earlier-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
   /** @param {string} cwd @param {string} file @param {string[]} commandArguments */

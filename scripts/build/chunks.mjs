@@ -6,7 +6,7 @@
 
 import assert from 'node:assert'
 import { readFileSync, statSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 
 const INDEX = 'entry/index'
 const ATTACH = [INDEX, 'actors/walrus/open-walrus']
@@ -195,7 +195,20 @@ export function requireNoCycle(chunks) {
 }
 
 /**
- * The bundler's group for these chunks. Each is named after its largest module, which is the likeliest to appear in a stack trace.
+ * Names a chunk after its largest module, which is the likeliest to appear in a stack trace. The name does not depend on the other chunks, so
+ * it seldom changes between releases.
+ *
+ * @param {Module[]} modules
+ */
+function nameOf(modules) {
+  const [{ id }] = modules.toSorted((a, b) => Number(b.bytes) - Number(a.bytes))
+  const [path, variant] = id.replaceAll('\\', '/').split('?')
+  const parts = path.replace(/^.*\/(node_modules|packages)\/|\.\w+$/g, '').split('/')
+  return [...new Set([parts[0], ...parts.slice(-2), variant])].filter((part) => part && part !== 'src').join('-')
+}
+
+/**
+ * The bundler's group for these chunks.
  *
  * @param {(module: string) => string} sourceOf the file of a module, given as `PACKAGE/PATH`
  * @returns {import('rolldown').CodeSplittingGroup}
@@ -206,12 +219,9 @@ export function chunkGroup(sourceOf) {
   /** @param {import('rolldown').ChunkingContext} graph */
   function namesOf(graph) {
     const chunks = planChunks(starts, importsIn(sourceOf, graph), bytesOf)
-    return new Map(
-      chunks.flatMap((modules, index) => {
-        const [largest] = modules.toSorted((a, b) => Number(b.bytes) - Number(a.bytes))
-        return modules.map(({ id }) => [id, `chunk-${index}-${basename(largest.id).split('.')[0]}`])
-      }),
-    )
+    const named = new Map(chunks.map((modules) => [nameOf(modules), modules]))
+    assert(named.size === chunks.length, 'chunks have distinct names, or the bundler would merge them')
+    return new Map([...named].flatMap(([name, modules]) => modules.map(({ id }) => [id, name])))
   }
   /** @type {Map<string, string> | undefined} */
   let names
