@@ -58,7 +58,7 @@ export const ENTRIES = {
   deep: [
     ...Object.values(NEEDS).flat(),
     // Long procedures on real processes.
-    ...below('test', 'runbook chaos'),
+    ...below('test', 'runbook chaos release-data'),
     `${CLUSTER}/controller/running`,
     ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),
     ...below(

@@ -26,10 +26,11 @@ it('every earlier version in the changelog has a commit and stored data, and the
   const [newest, ...earlier] = [...read('CHANGELOG.md').matchAll(/^## (\d\S+)/gm)].map(([, version]) => version)
   expect(Object.keys(RELEASES).reverse()).toEqual(earlier)
   for (const version of earlier) {
-    expect(RELEASES[version]).toMatch(new RegExp(`^${FOLDERS[version]}`))
     expect(existsSync(join(root, 'test/released', FOLDERS[version], 'data.tar.gz'))).toBe(true)
-    expect(read('docs/operating/upgrading.md')).toContain(`| ${version} | \`${FOLDERS[version]}\` |`)
+    expect(read('docs/operating/upgrading.md')).toContain(`| ${version} | \`${RELEASES[version].slice(0, 7)}`)
   }
+  const isReleased = !read('CHANGELOG.md').includes(`## ${newest} (unreleased)`)
+  expect(newest in FOLDERS, `${newest} has stored data`).toBe(isReleased)
   for (const folder of [root, ...packageFolders()])
     expect(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version, folder).toBe(newest)
 })

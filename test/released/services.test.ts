@@ -45,6 +45,16 @@ const RELEASES: Record<string, string[]> = {
   '0.5.0': ['added-partitions', 'jobs', 'scheduling', 'transactions'],
   '0.6.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'scheduling', 'transactions'],
   '0.7.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'queues', 'scheduling', 'transactions'],
+  '0.8.0': [
+    'added-partitions',
+    'deleted-groups',
+    'jobs',
+    'paused-groups',
+    'queues',
+    'revised-jobs',
+    'scheduling',
+    'transactions',
+  ],
 }
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)

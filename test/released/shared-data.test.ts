@@ -21,7 +21,7 @@ import { expectQueues } from './stored-queues.js'
 // | `latest`     | 0 to 399 under three keys, compacted into merged segments |
 //
 // From 0.7.0 on, it also has queues: see stored-queues.ts.
-const RELEASES = ['0.6.0', '0.7.0']
+const RELEASES = ['0.6.0', '0.7.0', '0.8.0']
 const ROUNDS = ['a', 'b']
 const KEYS = numbers(0, 16).map((number) => `key-${number}`)
 
@@ -59,5 +59,5 @@ test.each(RELEASES)('a shared log resumes from what the killed processes of rele
   const events = ROUNDS.flatMap((round) => [`${round} told`, `${round} asked`])
   for (const key of KEYS) expect(await lists.get(key).ask.with({ timeoutMs: 120_000 }).items(), key).toEqual(events)
   expect((await valuesOf(latest)).slice(-3)).toEqual([397, 398, 399])
-  if (release !== '0.6.0') await expectQueues(walrus, { isRunning: true })
+  if (release !== '0.6.0') await expectQueues(walrus, { isRunning: true, hasRevisedJobs: release !== '0.7.0' })
 })

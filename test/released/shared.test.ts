@@ -7,9 +7,10 @@ import { kill, startSharer } from '../../packages/cluster/test/shared/sharers.js
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { waiting } from '../../packages/core/test/support/waiting.js'
+import { writeQueues } from '../release-data/queues.js'
 import { openShared } from '../support/bundled.js'
 import { expectMixedJobs } from './mixed-jobs.js'
-import { expectQueues, writeQueues } from './stored-queues.js'
+import { expectQueues } from './stored-queues.js'
 
 // Checks a shared log against the last release's processes. See upgrade.test.ts for how that release is built.
 
@@ -159,7 +160,7 @@ test.runIf(EARLIER !== undefined)(
   async () => {
     const directory = temporaryDirectory()
     const present = await openShared(directory)
-    await writeQueues(present)
+    await writeQueues(present, { isRunning: false })
     await present.close()
 
     const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)

@@ -1,16 +1,15 @@
-// From 0.7.0 on, `services.tar.gz` and `shared.tar.gz` contain two queues.
+// From 0.7.0 on, `services.tar.gz` and `shared.tar.gz` contain queues.
 //
 // | queue     | state |
 // | --------- | ----- |
 // | `reports` | paused, with `concurrencyPerTenant: 1`, and the jobs in `STATES`. The waiting ones have one tenant, and `middle` is from a transaction |
 // | `pings`   | the delayed job `old`, behind 30,000 expired jobs and a checkpoint; in the shared log, also the running job `hangs` |
+// | `imports` | from 0.8.0 on: a failed job with a saved state, a replaced and a removed job, and a schedule with `overlap: 'skip'` |
 
 import { expect } from 'vitest'
 import type { JobState, Walrus } from 'walrus-log'
-import { numbers } from '../../packages/cluster/test/support/numbers.js'
+import { FAR_AT } from '../release-data/common.js'
 
-const FAR_AT = Date.UTC(2126, 0, 1)
-const CENTURY_MS = 100 * 365 * 86_400_000
 const STATES: Record<string, JobState> = {
   done: 'done',
   failed: 'failed',
@@ -25,42 +24,24 @@ const STATES: Record<string, JobState> = {
 export interface StoredQueues {
   /** Whether a job was running when its process was killed. */
   isRunning: boolean
+  /** Whether there is a queue `imports`. */
+  hasRevisedJobs?: boolean
 }
 
-/** Writes both queues, without the running job. */
-export async function writeQueues(walrus: Walrus): Promise<void> {
-  const reports = await walrus.queue('reports', {
-    concurrencyPerTenant: 1,
-    keepMs: CENTURY_MS,
-    keepFailedMs: CENTURY_MS,
-  })
-  const worker = reports.work((input) => {
-    if (input === 'bad') throw new Error('no template')
-    return { pages: 3 }
-  })
-  await reports.add('good', { id: 'done' })
-  await reports.add('bad', { id: 'retrying', retryMs: [CENTURY_MS] })
-  await reports.add('bad', { id: 'failed' })
-  await Promise.allSettled([reports.result('done'), reports.result('failed')])
+async function expectRevisedJobs(walrus: Walrus): Promise<void> {
+  const imports = await walrus.queue<string>('imports')
+  expect(await imports.get('replaced')).toMatchObject({ input: 'second', state: 'delayed', dueAt: FAR_AT + 1 })
+  expect(await imports.get('removed')).toBeUndefined()
+  expect(await imports.schedules()).toMatchObject([{ id: 'yearly', input: 'all', overlap: 'skip' }])
+  expect(await imports.get('saved')).toMatchObject({ state: 'failed' })
+  await imports.retry('saved')
+  const worker = imports.work((_input, { saved }) => saved)
+  expect(await imports.result('saved')).toEqual({ page: 7 })
   await worker.close()
-  await reports.pause()
-  await reports.add('far', { id: 'delayed', at: FAR_AT })
-  await reports.add('unwanted', { id: 'cancelled' })
-  await reports.cancel('cancelled')
-  await reports.add('low', { id: 'low', tenant: 'acme' })
-  await reports.add('high', { id: 'high', tenant: 'acme', priority: 2 })
-  const headers = { 'walrus-queue': { tenant: 'acme', priority: 1 } }
-  await walrus.transaction((tx) => tx.append(reports.topic, 'middle', { key: 'middle', headers }))
-
-  const pings = await walrus.queue('pings', { keepMs: 0 })
-  await pings.add('old', { id: 'old', at: FAR_AT })
-  pings.work(() => {}, { parallel: 100 })
-  for (let from = 0; from < 30_000; from += 1000)
-    await pings.addAll(numbers(0, 1000).map((input) => ({ input, id: `${from + input}` })))
-  await expect.poll(() => pings.counts()).toMatchObject({ waiting: 0, running: 0 })
 }
 
-export async function expectQueues(walrus: Walrus, { isRunning }: StoredQueues): Promise<void> {
+export async function expectQueues(walrus: Walrus, { isRunning, hasRevisedJobs }: StoredQueues): Promise<void> {
+  if (hasRevisedJobs) await expectRevisedJobs(walrus)
   const reports = await walrus.queue<string>('reports')
   for (const [id, state] of Object.entries(STATES)) expect(await reports.get(id), id).toMatchObject({ state })
   expect(await reports.result('done')).toEqual({ pages: 3 })
