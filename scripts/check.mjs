@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
 import { refuse } from './options.mjs'
 import { commandFile, install, prepare, root, runNode } from './prepare.mjs'
+import { runSiteScript } from './site-tools.mjs'
 
 /** @param {string[]} commandArguments */
 const biome = (...commandArguments) => runNode(commandFile('@biomejs/biome', 'biome'), commandArguments)
@@ -47,7 +48,7 @@ const checks = {
   },
   api: async () => {
     await prepare({ withTypes: true })
-    return (await apiReport()).writeApiReport()
+    return (await apiReport()).writeApiReport() || runSiteScript('write-api.mjs')
   },
 }
 

@@ -1,31 +1,7 @@
-// Builds and serves the manual's site. Its tools live in site/, outside the workspace, and are installed here on first use.
+// Builds and serves the manual's site.
 
-import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { runChild } from './child.mjs'
-import { npmCommand } from './npm.mjs'
 import { readOptions, refuse } from './options.mjs'
-import { prepare, root, runNode } from './prepare.mjs'
-
-const site = join(root, 'site')
-
-async function installTools() {
-  const stampFile = join(site, 'node_modules/.walrus-installed')
-  const lock = readFileSync(join(site, 'package-lock.json'))
-  const stamp = `${createHash('sha256').update(lock).digest('hex')} ${process.platform}-${process.arch}\n`
-  if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
-  process.stderr.write("Installing the site's tools in site/\n")
-  const { status } = await runChild(
-    ...npmCommand('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']),
-    { cwd: site, stdio: ['ignore', 2, 2] },
-  )
-  if (status !== 0) {
-    process.stderr.write(`Installing the site's tools failed (exit code ${status}); nothing was built\n`)
-    process.exit(status)
-  }
-  writeFileSync(stampFile, stamp)
-}
+import { runSiteScript } from './site-tools.mjs'
 
 const { values } = readOptions('Builds the manual and the API reference as a site, and serves it on 127.0.0.1.', {
   check: { type: 'boolean', help: 'only build; fail on a broken link, an unknown API name or a wrong search result' },
@@ -33,6 +9,4 @@ const { values } = readOptions('Builds the manual and the API reference as a sit
 })
 if (Number(values.port) > 65535) refuse(`--port must be at most 65535; got ${values.port}`)
 
-await prepare({ withTypes: true })
-await installTools()
-process.exit(await runNode(join(site, 'main.mjs'), values.check ? [] : [values.port]))
+process.exit(await runSiteScript('main.mjs', values.check ? [] : [values.port]))

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import sirv from 'sirv'
 import { build } from 'vitepress'
 import { generateApi } from './api.mjs'
+import { staleApiPages } from './api-folder.mjs'
 import { built, cache, site } from './files.mjs'
 import { linkProblems } from './links.mjs'
 import { stagePages, writeForModels } from './pages.mjs'
@@ -39,7 +40,10 @@ const [port] = process.argv.slice(2)
 const problems = []
 
 rmSync(cache, { recursive: true, force: true })
-const staged = stagePages(await generateApi(problems), problems)
+const api = await generateApi(problems)
+const stale = staleApiPages(api.pages)
+if (stale.length > 0) problems.push(`The API reference is stale, as in ${stale[0]}. Run 'npm run api', and commit api/`)
+const staged = stagePages(api, problems)
 await build(site)
 writeForModels(built, staged)
 

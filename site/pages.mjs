@@ -5,7 +5,6 @@ import { join, posix } from 'node:path'
 import { assets, filesIn, root, sidebarFile, staged, write } from './files.mjs'
 
 const CONTENTS = 'docs/README.md'
-const API_PAGE = 'docs/reference/api.md'
 const ERRORS_PAGE = 'docs/reference/errors.md'
 const MUST_BE_LISTED = /^docs\/(guide|operating|reference)\//
 const IMAGE = /\.(png|svg|jpg|gif|webp)$/
@@ -61,17 +60,24 @@ export function stagePages(api, problems) {
     return served
   }
 
+  /** A link whose text is a name must lead to that name. @param {string} page @param {string} link @param {string} text */
+  function checkApiLink(page, link, text) {
+    const name = /^`([\w.]+)(\(\))?`$/.exec(text)?.[1]
+    if (name === undefined) return
+    const target = api.names.get(name)
+    if (!target) problems.push(`${page}: ${name} is not in the API reference; use an exported name, or Type.member`)
+    else if (posix.join(posix.dirname(page), link) !== target)
+      problems.push(`${page}: the link to ${name} must be ${posix.relative(posix.dirname(page), target)}`)
+  }
+
   /** The link's target on the site, or undefined if it has none. @param {string} page @param {string} link @param {string} text */
   function resolve(page, link, text) {
     if (/^([a-z]+:|#|\/\/)/.test(link)) return link
     const [relative, anchor] = link.split('#')
     const path = posix.join(posix.dirname(page), decodeURI(relative))
     let target
-    if (path === API_PAGE && anchor === undefined) {
-      const name = /^`([^`]+?)(\(\))?`$/.exec(text)?.[1]
-      target = name === undefined ? 'api/index.md' : api.names.get(name)
-      if (!target) problems.push(`${page}: ${name} is not in the API reference; use an exported name, or Type.member`)
-    } else if (api.pages.has(path)) return `/${path}${anchor ? `#${anchor}` : ''}`
+    if (path.startsWith('api/') && !api.pages.has(page)) checkApiLink(page, link, text)
+    if (api.pages.has(path)) target = routeOf(path) + (anchor ? `#${anchor}` : '')
     else if (path.startsWith('../') || !existsSync(join(root, path))) problems.push(`${page}: ${link} does not exist`)
     else target = include(path) + (anchor ? `#${anchor}` : '')
     return target && `/${target}`
