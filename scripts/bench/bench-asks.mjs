@@ -23,7 +23,7 @@ const WORKLOADS = [
 ]
 
 const { values } = readOptions(
-  "Two processes run the entities, and the second asks them, on a shared log and on three nodes. Prints each rate against the earlier build's, and against that build's awaited appends.",
+  "Two processes run the entities, and the second asks them, on a shared log and on three nodes. Prints each rate against the earlier build's, and against this build's awaited appends.",
   {
     rounds: { type: 'number', default: '7', help: 'number of runs per build and workload' },
     earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit to compare with' },
@@ -68,7 +68,7 @@ const print = (cells) =>
       .trimEnd()}\n`,
   )
 
-print(['', 'per second', `of ${values.earlier}`, 'share of its appends', `the same in ${values.earlier}`])
+print(['', 'per second', `of ${values.earlier}`, 'share of appends'])
 for (const place of values.place.split(',')) {
   const subjects = await Promise.all(builds.map((build) => start(place, build)))
   for (const workload of WORKLOADS) await Promise.all(subjects.map((subject) => run(subject, workload, WARM_UP_MS)))
@@ -78,19 +78,11 @@ for (const place of values.place.split(',')) {
     for (const [at, workload] of WORKLOADS.entries())
       for (const build of [round % 2, 1 - (round % 2)])
         rates[at][build].push(await run(subjects[build], workload, RUN_MS))
-  let appends = rates[0][1]
+  let appends = rates[0][0]
   for (const [at, [name, callers]] of WORKLOADS.entries()) {
     const [own, earlier] = rates[at]
-    if (name === 'append') appends = earlier
-    const pairs = [
-      [own, earlier],
-      ...(name === 'append' || name === 'subscription'
-        ? []
-        : [
-            [own, appends],
-            [earlier, appends],
-          ]),
-    ]
+    if (name === 'append') appends = own
+    const pairs = [[own, earlier], ...(name === 'append' || name === 'subscription' ? [] : [[own, appends]])]
     const median = own.toSorted((left, right) => left - right)[own.length >> 1]
     print([
       `${place} ${name}-${callers}`,

@@ -2,9 +2,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { ActorSystem } from 'walrus-log'
 
-/** Input to this process, which measures the cost of many actors, many ports or nothing. Run it with `--expose-gc`. */
+/** Input to this process, which measures the cost of many actors, threads or ports, or of nothing. Run it with `--expose-gc`. */
 export interface ResidentRequest {
-  what: 'actors' | 'ports' | 'nothing'
+  what: 'actors' | 'threads' | 'ports' | 'nothing'
   count: number
   /** How long to idle while measuring `cpuMs`. */
   idleMs: number
@@ -69,6 +69,18 @@ async function withActors(): Promise<Resident> {
   return { residentBytes, heapBytes, cpuMs }
 }
 
+async function withThreads(): Promise<Resident> {
+  const system = await ActorSystem.start()
+  const spawn = () => system.spawn(new URL('./nursery.actor.js', import.meta.url), { placement: 'pinned' })
+  // The first spawn also loads code in this thread.
+  await spawn()
+  const residentBefore = residentNow()
+  for (let number = 0; number < count; number++) await spawn()
+  const residentBytes = residentNow() - residentBefore
+  await system.close()
+  return { residentBytes, heapBytes: 0, cpuMs: 0 }
+}
+
 async function withPorts(): Promise<Resident> {
   const ports: MessagePort[] = []
   const heapBefore = process.memoryUsage().heapUsed
@@ -89,6 +101,6 @@ async function withNothing(): Promise<Resident> {
   return { residentBytes: 0, heapBytes: 0, cpuMs: await idle() }
 }
 
-const forms = { actors: withActors, ports: withPorts, nothing: withNothing }
+const forms = { actors: withActors, threads: withThreads, ports: withPorts, nothing: withNothing }
 process.send!(await forms[what]())
 process.disconnect()

@@ -116,17 +116,21 @@ export const actorsSpawn: Case = {
 
 const ACTORS = 100_000
 const PORTS_PER_ACTORS = 10
+const THREADS = 10
 
 async function runMemory(settings: Settings): Promise<Figure[]> {
   const actors = scaled(settings, ACTORS, 1_000)
   const ports = Math.ceil(actors / PORTS_PER_ACTORS)
+  const threads = scaled(settings, THREADS, 2)
   const bytes = await rounds(
     settings,
     'actors-memory',
     async () => {
       const ofActors = await residentOf({ what: 'actors', count: actors, idleMs: 0 })
       const ofPorts = await residentOf({ what: 'ports', count: ports, idleMs: 0 })
+      const ofThreads = await residentOf({ what: 'threads', count: threads, idleMs: 0 })
       return {
+        thread: ofThreads.residentBytes / threads,
         resident: ofActors.residentBytes / actors,
         heap: ofActors.heapBytes / actors,
         channel: ofPorts.residentBytes / ports,
@@ -150,6 +154,13 @@ async function runMemory(settings: Settings): Promise<Figure[]> {
       against: null,
       values: bytes.map(({ heap }) => heap),
       note: 'what of it is left in the heap of their thread behind a collection',
+    }),
+    figureOf({
+      name: 'actors-memory/thread',
+      unit: 'MiB',
+      against: null,
+      values: bytes.map(({ thread }) => thread / 2 ** 20),
+      note: 'an actor with its own thread: growth of the process',
     }),
   ]
 }

@@ -82,7 +82,6 @@ function figuresOf(
   )
 }
 
-/** The table for docs/internals/benchmarks-features.md. */
 function formatMarkdown({ contenders }: Comparison, columns: Record<string, Samples>): string {
   const values = Object.entries(contenders).map(([name, { title }]) => [
     title,

@@ -47,7 +47,7 @@ function detailFigures({ callers, switchesAim }: Load, results: Results): Figure
   )
 }
 
-/** The rows of the table in docs/internals/benchmarks-features.md. */
+/** The rows of a Markdown table. */
 function rowsOf(load: Load, results: Results, teams: Team[]): string[][] {
   return teams.map(({ name }) => [
     `${load.callers}`,

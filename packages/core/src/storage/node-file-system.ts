@@ -94,6 +94,7 @@ class NodeFile implements OpenFile {
   #requireName(): void {
     // Detect a removed file, whose sync succeeds although its data is unreachable. The link count tells a removal from a moved directory.
     // Check the path first, because on Linux 6.13 and later `fstat` makes the next sync slower.
+    // Checking on another thread during the sync would save no time, and cost a thread switch.
     if (!fs.existsSync(this.#path) && fs.fstatSync(this.#descriptor).nlink === 0) throw removed(this.#path)
   }
 

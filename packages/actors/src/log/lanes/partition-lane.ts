@@ -35,7 +35,8 @@ import { lanePlace } from './writer-lane.js'
 
 /**
  * A batch is published when it reaches this size. That is large enough to amortize the header and the checksum call, and small enough for a
- * lane to hold several batches, and for a read of one record, which must verify its whole batch.
+ * lane to hold several batches, and for a read of one record, which must verify its whole batch. Larger batches under load would slow
+ * that read by more than they speed up sending.
  */
 const BATCH_PUBLISH_BYTES = 64 * 1024
 
