@@ -33,7 +33,6 @@ try {
   console.log('slow printer:', await index.search('slow printer'))
 
   await tickets.append({ id: 100_000, text: 'My printer is on fire' })
-  console.log(`${await index.catchUp(onProgress)} more is indexed`)
   console.log('printer fire:', await index.search('printer fire'))
   close()
 } finally {
