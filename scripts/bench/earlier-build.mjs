@@ -22,7 +22,7 @@ export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
 export const BEFORE_QUEUES = '0.6.0'
 
 /** @param {string} earlier a release's version, or a commit */
-const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
+export const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
 /** The variables that may name a built checkout of a release. @type {Record<string, string>} */
 const PREBUILT = { [LAST_RELEASE]: 'WALRUS_EARLIER_BUILD', [BEFORE_QUEUES]: 'WALRUS_BUILD_BEFORE_QUEUES' }

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../prepare.mjs'
-import { findMutants, rulesOf } from './find-mutants.mjs'
+import { builtFile, findMutants, rulesOf } from './find-mutants.mjs'
 import { testFile } from './rules/world-rule.mjs'
 import { REASONS } from './unnoticed.mjs'
 import { WORLD_RULES } from './world-rules.mjs'
@@ -83,6 +83,12 @@ export const catalog = () =>
       return { suite, id: draft.name, number: index + 1, places: [], ...draft, stale }
     }),
   )
+
+/** The source files that a mutant changes. @param {Entry} entry @returns {string[]} */
+export const sourcesOf = ({ patch, places }) =>
+  patch === undefined
+    ? places.map(({ file }) => builtFile(file).replace('/dist/', '/src/').replace(/js$/, 'ts'))
+    : (readFileSync(patch, 'utf8').match(/(?<=^\+\+\+ b\/).+/gm) ?? [])
 
 /** One line for each stale reference. */
 export const staleLines = (entries = catalog()) =>

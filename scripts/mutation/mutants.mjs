@@ -1,8 +1,10 @@
 // `npm run faults mutants`: breaks a copy of the code in one place at a time, and checks that a test finds each mutant.
 
+import { spawnSync } from 'node:child_process'
+import { commitOf } from '../bench/earlier-build.mjs'
 import { readOptions, refuse } from '../options.mjs'
-import { prepare } from '../prepare.mjs'
-import { catalog, staleLines } from './catalog.mjs'
+import { prepare, root } from '../prepare.mjs'
+import { catalog, sourcesOf, staleLines } from './catalog.mjs'
 import { commandOf, isInPart, keyOf, parsePart, partOfDay } from './selection.mjs'
 
 const ALL_SUITES = 'engine,rules,museum'
@@ -12,6 +14,7 @@ const SEEDS = '1000'
 const { values } = readOptions('Breaks the code in one place at a time, and checks that a test finds each mutant.', {
   suite: { type: 'string', default: ALL_SUITES, help: 'the suites to run, separated by commas' },
   only: { type: 'string', default: '', help: 'parts of the names of the mutants to run, separated by commas' },
+  since: { type: 'string', help: 'run only the mutants of files that have changed since this version or commit' },
   minutes: { type: 'number', help: 'split the mutants into parts of about this time, and run the part of the day' },
   part: { type: 'string', help: 'I/N splits the mutants into N parts, and runs the Ith' },
   key: { type: 'string', help: 'run the one mutant with this key, which a failure prints' },
@@ -34,8 +37,21 @@ const { inParallel, log, stopWorkers } = await import('./runner.mjs')
 const suites = values.suite.split(',')
 for (const name of suites) if (!(name in SUITES)) refuse(`Unknown suite '${name}'; one of: engine, rules, museum`)
 const isChosen = (/** @type {string} */ name) => values.only.split(',').some((part) => name.includes(part))
-const named = catalog().filter(({ suite, name }) => suites.includes(suite) && isChosen(name))
-if (named.length === 0) refuse(`No mutant has '${values.only}' in its name`)
+const matching = catalog().filter(({ suite, name }) => suites.includes(suite) && isChosen(name))
+if (matching.length === 0) refuse(`No mutant has '${values.only}' in its name`)
+
+/** @param {string} since */
+function ofChangedFiles(since) {
+  const words = ['diff', '--name-only', '--end-of-options', commitOf(since), '--', 'packages']
+  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8' })
+  if (status !== 0) refuse(`--since must be a release's version or a commit of this clone; got '${since}'`)
+  const changed = new Set(stdout.split('\n'))
+  const found = matching.filter((entry) => entry.stale.length > 0 || sourcesOf(entry).some((file) => changed.has(file)))
+  if (found.length === 0) refuse(`No mutant is in a file that has changed since ${since}`)
+  return found
+}
+
+const named = values.since === undefined ? matching : ofChangedFiles(values.since)
 const chosen = named.filter((entry) => values.key === undefined || keyOf(entry) === values.key)
 if (chosen.length === 0) refuse(`No mutant has the key '${values.key}'; a key changes with the mutant's name`)
 const part =
@@ -50,7 +66,13 @@ const settings = { seeds: values.seeds === SEEDS ? undefined : values.seeds, qui
 /** @param {import('./selection.mjs').Part} part */
 function describe({ number, count }) {
   const filters = { suite: values.suite === ALL_SUITES ? undefined : values.suite, only: values.only || undefined }
-  const command = commandOf({ part: `${number}/${count}`, ...filters, key: values.key, ...settings })
+  const command = commandOf({
+    part: `${number}/${count}`,
+    ...filters,
+    since: values.since,
+    key: values.key,
+    ...settings,
+  })
   return `Part ${number} of ${count} has ${entries.length} of ${chosen.length} mutants. Repeat it with: ${command}`
 }
 
