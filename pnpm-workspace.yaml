@@ -28,3 +28,7 @@ patchedDependencies:
   zod@4.6.7: patches/zod.patch
 
 saveExact: true
+
+# The scripts run the pnpm that package.json names. If pnpm checked that too, it would add a second document to the lockfile, of which
+# Dependabot reads only the first.
+pmOnFail: ignore

@@ -25,7 +25,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
-          # The scripts fetch the package manager that scripts/prepare.mjs pins.
+          # The scripts fetch the package manager that package.json names.
           package-manager-cache: false
       # .ci/run installs SeaweedFS with micromamba.
       - uses: mamba-org/setup-micromamba@v3

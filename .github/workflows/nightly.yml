@@ -35,7 +35,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-          # The scripts fetch the package manager that scripts/prepare.mjs pins.
+          # The scripts fetch the package manager that package.json names.
           package-manager-cache: false
       - uses: actions/setup-java@v5
         with:
