@@ -4,7 +4,10 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { Program, readPackageFile, walrus } from '../harness.mjs'
 
-const [, program] = /^```js\n(.*?)^```/ms.exec(readPackageFile('README.md')) ?? assert.fail('the README has no program')
+const blocks = [...readPackageFile('README.md').matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code)
+assert.equal(blocks.length, 2, 'the README has an actor and a program')
+const [actor, program] = blocks
+writeFileSync('tally.mjs', actor)
 writeFileSync('hello.mjs', program)
 const promised = [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => line)
 
