@@ -78,7 +78,7 @@ async function writeSeats(walrus, soonAt) {
   await seats.delete('deleted')
 }
 
-/** Returns what the test needs to know. The caller must stop the log within `SOON_MS`. @param {Walrus} walrus */
+/** Returns what the test needs to know. The caller must stop the log before `soonAt`. @param {Walrus} walrus */
 export async function writeService(walrus) {
   const queues = await writeQueues(walrus, { isRunning: false, hasRevisedJobs: true })
   const stages = await writeStages(walrus)
@@ -90,5 +90,5 @@ export async function writeService(walrus) {
   const names = range(12).map((number) => `sensor-${number}`)
   const sensors = await topicsOf(walrus, names)
   for (const number of range(40)) await Promise.all(sensors.map((sensor) => sensor.append(number)))
-  return { id, stages, queues }
+  return { id, stages, queues, soonAt }
 }

@@ -22,6 +22,8 @@ import { writeLog } from './log.js'
 import { writeProgram } from './program.js'
 import { writeService } from './service.js'
 
+const TARGET = process.env['WALRUS_RELEASE_FOLDER']
+
 /** A reserve is megabytes of noise that nothing reads. This keeps its size, but lets it compress. */
 function zeroReserves(folder: string): void {
   for (const name of fs.readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
@@ -34,7 +36,7 @@ function zeroReserves(folder: string): void {
 /** Returns functions that write to a scratch folder, and to the folder of the release. */
 function folders() {
   const scratch = temporaryDirectory()
-  const target = process.env['WALRUS_RELEASE_FOLDER'] ?? temporaryDirectory()
+  const target = TARGET ?? temporaryDirectory()
   const jsonWriter = (folder: string) => (name: string, value: unknown) =>
     fs.writeFileSync(path.join(folder, name), `${JSON.stringify(value, null, 1)}\n`)
   return {
@@ -125,12 +127,19 @@ test('a program writes on a host and in a cluster', async () => {
   storeArchive('programs.tar.gz', 'host', 'nodes')
 })
 
+/** Call once the log has stopped. Returns what the test of the stored data needs. */
+function stoppedInTime(written: unknown): object {
+  const { soonAt, ...saved } = written as { soonAt: number }
+  if (TARGET !== undefined) expect(Date.now(), 'too slow: what should be pending has fallen due').toBeLessThan(soonAt)
+  return saved
+}
+
 async function writeKilledHost(directory: string): Promise<unknown> {
   const host = startVictim(directory)
   await host.run('kafka')
   const saved = await host.run('service')
   await host.kill()
-  return saved
+  return stoppedInTime(saved)
 }
 
 async function writeKilledNodes(dataDir: string, secretFile: string): Promise<unknown> {
@@ -155,7 +164,7 @@ async function writeKilledNodes(dataDir: string, secretFile: string): Promise<un
   const saved = await writeService(walrus).finally(() => walrus.close())
   await nodes.kill(1, 2, 3)
   fs.copyFileSync(nodes.secretFile, secretFile)
-  return { ...saved, tokens }
+  return { ...stoppedInTime(saved), tokens }
 }
 
 /** Returns the objects as Base64, by their keys below a prefix `shop`. */
@@ -165,8 +174,7 @@ async function writeBucket(directory: string): Promise<{ saved: unknown; objects
   onTestFinished(() => walrus.close())
   const cold = await walrus.topic('cold', { codec: 'json', segmentEntries: 5, localRetention: { bytes: 1 } })
   for (const n of range(40)) await cold.append(n)
-  const saved = await writeService(walrus)
-  await walrus.close()
+  const saved = stoppedInTime(await writeService(walrus).finally(() => walrus.close()))
 
   const bucket = openStore(storeSettings(store, {}))
   onTestFinished(() => bucket.close())

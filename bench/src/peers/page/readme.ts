@@ -103,7 +103,7 @@ function stallsOf(jobs: JobResults | undefined): string {
   const stallOf = (queue: QueueName): string =>
     formatWhole(Math.max(...jobs.runs.flatMap(({ turns }) => turns[queue].map(({ stallMs }) => stallMs))))
   const [ours, bullmq, sqlite] = (['walrus-queue', ...JOB_RIVALS] as const).map(stallOf)
-  return `\nEach job is synced, run by an empty function, and stored with its result. The longest stall of an event loop was ${ours} ms with Walrus, ${bullmq} ms with BullMQ and ${sqlite} ms with SQLite.`
+  return `\nEach job is synced, run by an empty function, and stored with its result. The longest stall of an event loop in any round was ${ours} ms with Walrus, ${bullmq} ms with BullMQ and ${sqlite} ms with SQLite.`
 }
 
 /** Names the jobs' run separately if it is not that of the appends. */

@@ -39,8 +39,12 @@ const CALL = { timeoutMs: Number.POSITIVE_INFINITY }
  *
  * @example
  * ```js
- * const ref = system.spawn(defineRemote(() => ({ double: (number) => 2 * number })))
- * const { remote, close } = wrapRemote(system, ref)
+ * // maths.js
+ * export default defineRemote(() => ({ double: (number) => 2 * number }))
+ *
+ * // main.js
+ * const ref = await walrus.spawn(new URL('./maths.js', import.meta.url))
+ * const { remote, close } = wrapRemote(await walrus.actors(), ref)
  * console.log(await remote.double(21)) // 42
  * close()
  * ```
