@@ -74,20 +74,20 @@ describe('one node with a store', () => {
     nodes.site.bucket.isDown = false
   }
 
-  procedure([], "a program without the cluster's package is told how to back up a node's folder", async (nodes) => {
+  procedure([], "a program that backs up a node's folder is told to use the node's AWS_ variables", async (nodes) => {
     const { site } = nodes
     site.isSpent = true
     await nodes.stop(1)
     const program = `
       const { Walrus } = await import(process.argv[1])
       const log = await Walrus.open('disk1', { namespace: 'node-1', readOnly: true })
-      console.log(await log.backup('refused').catch(String))
+      console.log(await log.backup('copy').catch(String))
       await log.close()`
-    const actors = new URL('../../dist/index.js', import.meta.url).href
-    const words = ['--input-type=module', '--eval', program, actors]
-    const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: site.directory })
-    expect(stdout).toContain('are in an object store')
-    await site.run(advice('actors/log/pool/backup-task.ts', 'backup', stdout, { TARGET: 'copy' }))
+    const words = ['--input-type=module', '--eval', program, new URL('../../dist/index.js', import.meta.url).href]
+    const backUp = async (env: NodeJS.ProcessEnv) =>
+      (await promisify(execFile)(process.execPath, words, { cwd: site.directory, env })).stdout
+    expect(await backUp(process.env)).toMatch(/STORE_UNAVAILABLE.*run the backup with the node's AWS_ variables/)
+    expect(await backUp({ ...process.env, ...site.env })).not.toContain('Error')
     expect((await site.run('walrus read trips --values --dir copy --namespace node-1')).stdout).toContain('trip-0')
   })
 
