@@ -14,3 +14,7 @@ test.each(faults)('slow jobs on a cluster get through %s', { tags: 'deep' }, asy
   )
   expect(failed).toEqual([])
 })
+
+test('a job that was marked beside a crashing record runs alone, although it has never started', { tags: 'deep' }, () =>
+  onCluster(931442438, 1, (stage) => new Story(stage).tell('a record that crashes its worker')),
+)

@@ -15,6 +15,10 @@ for (const fault of Object.keys(FAULTS) as Fault[]) {
   })
 }
 
+test('the jobs behind a crashing record may wait for a slow job of the worker that gives it up', { tags: 'deep' }, () =>
+  onSharedLog(931442439, (stage) => new Story(stage).tell('a record that crashes its worker')),
+)
+
 test('a partition whose slow jobs overlap moves when they have ended', async () => {
   // Few seeds reach such a halt, and any change of the protocol shifts them. So it goes on from the last one that did.
   for (let seed = SEED_OF_HALT; seed < SEED_OF_HALT + 200; seed++) {

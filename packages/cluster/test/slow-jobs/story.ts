@@ -87,15 +87,30 @@ function coveredMs({ fromMs, run }: Wait, periods: Period[], depth = 1): number 
 }
 
 /** The periods in which a worker has waited for its calls in order to run a suspect, and has then run it alone. */
-function isolations(story: Story): Period[] {
+function isolations(story: Story, crashing: Job): Period[] {
+  // Before its two runs alone, the crashing job was marked together with others. They are suspects even if the crash came before their start.
+  const markedMs = crashing.runs.at(-3)!.startMs
   return story.jobs
-    .flatMap(({ runs }) => runs.slice(1))
+    .flatMap(({ sentMs, runs }) => runs.slice(sentMs < markedMs && runs[0].startMs > markedMs ? 0 : 1))
     .flatMap((suspect): Period[] => {
       const earlier = story.runsOf(suspect.worker).filter((run) => run !== suspect && run.startMs < overMs(suspect))
       if (earlier.some((run) => overMs(run) > suspect.startMs)) return []
       const lastStartMs = Math.max(...earlier.map(({ startMs }) => startMs))
       return [[earlier.length > 0 ? lastStartMs : suspect.startMs, overMs(suspect)]]
     })
+}
+
+/** The owner that gives a crashing record up does not call it, but first waits for its running calls, as before any record that runs alone. */
+function lastIsolation(story: Story, { partition, runs }: Job): Period[] {
+  const crashedMs = runs.at(-1)!.startMs
+  const [first] = story.jobs
+    .flatMap((job) => (job.partition === partition ? job.runs : []))
+    .filter(({ startMs }) => startMs > crashedMs)
+    .sort((one, other) => one.startMs - other.startMs)
+  if (first === undefined) return []
+  const assignedMs = Math.min(first.startMs, crashedMs + SESSION_TIMEOUT_MS + SLACK_MS)
+  const running = story.runsOf(first.worker).filter(({ startMs }) => startMs < assignedMs)
+  return [[crashedMs, Math.min(first.startMs, Math.max(crashedMs, ...running.map(overMs)))]]
 }
 
 export const FAULTS = {
@@ -157,7 +172,8 @@ export const FAULTS = {
       waitMs(wait) {
         held ??= [
           ...crashing.runs.map(({ startMs }): Period => [startMs, startMs + SESSION_TIMEOUT_MS + SLACK_MS]),
-          ...isolations(story),
+          ...isolations(story, crashing),
+          ...lastIsolation(story, crashing),
         ]
         return coveredMs(wait, held) + SLACK_MS
       },
