@@ -34,8 +34,17 @@ export const ENTITY_RULES = [
     'before the disk filled up',
     rule('a delivered tell waits for room on the disk', [
       'entities/routing/inbox-route',
-      ': «isInDoubt && call.hasNoDeadline»)',
-      'false',
+      "«isInDoubt || TRANSIENT.test(code ?? '')»",
+      "code === 'NO_QUORUM'",
+    ]),
+  ),
+  inTest(
+    'applications/relay-faults',
+    'first append finds the disk full',
+    rule('a new tell waits for room on the disk', [
+      'entities/routing/inbox-route',
+      "«TRANSIENT.test(code ?? '')»",
+      "code === 'NO_QUORUM'",
     ]),
   ),
 ]

@@ -128,6 +128,24 @@ test.each(['relay', 'inbox'])('tells that went through the %s before the disk fi
   expect(await run(() => a.ask.add())).toBe(4)
 })
 
+test('a tell whose first append finds the disk full waits for room, while an ask is refused', async () => {
+  const spy = vi.spyOn(Relays.prototype, 'call').mockReturnValue(null)
+  onTestFinished(() => spy.mockRestore())
+  const { host, walrus, run } = await scene()
+  const a = (await run(() => openCounters(walrus))).get('a')
+  await run(() => a.ask.add())
+  host.disk.rates.set('disk full', 1)
+  // The first write cannot be undone either, so its outcome is unknown. Later ones are refused.
+  await run(() => a.ask.echo(0).catch(() => {}))
+  await host.pass(1000)
+  await run(() => [a.tell.add(), a.tell.add()])
+  await expect(run(() => a.ask.add())).rejects.toMatchObject({ code: 'DISK_FULL' })
+  await host.pass(60_000)
+  host.disk.rates.clear()
+  await run(() => a.tell.add())
+  expect(await run(() => a.ask.with({ timeoutMs: 20_000 }).add())).toBe(5)
+})
+
 test('if no process runs the entities, a timeout says so, and closing warns of the tell that still waits', async () => {
   const { walrus, run } = await scene()
   const a = (await run(() => openCounters(walrus, 0))).get('a')

@@ -100,6 +100,9 @@ const REJOIN_MS_MAX = 1000
 const BUILT_IN_PREFIX = 'walrus:'
 /** Refusals that make no claim about earlier deliveries. */
 const FINAL = /^(UNKNOWN_OUTCOME|CLOSED|UNKNOWN_TOPIC|STORE_FENCED)$/
+/** Refusals that have nothing to do with the message, and end when their cause does. */
+const TRANSIENT =
+  /^(NO_QUORUM|NOT_CONNECTED|DISK_FULL|SEGMENT_POISONED|OUT_OF_SEQUENCE|RESOURCE_EXHAUSTED|MAILBOX_FULL|STORE_UNAVAILABLE|PACKAGE_MISSING)$/
 
 type Phase = 'inbox' | 'joining' | 'relay'
 type Round = 'open' | 'broken'
@@ -377,8 +380,8 @@ export class InboxRoute extends EntityRoute {
     if (call.sentIn === epoch) call.sentIn = undefined
     // This error tells the caller that nothing was done, so report it only if the call was not delivered in any other way.
     const isInDoubt = --call.appends > 0
-    // A tell waits through an outage. Once it was delivered, it waits through any failure, such as a full disk.
-    if (code === 'NO_QUORUM' ? isInDoubt || call.hasNoDeadline : isInDoubt && call.hasNoDeadline) return
+    // No caller could send a tell again, so it waits for a fault to pass. Once it was delivered, it waits through any failure.
+    if (call.hasNoDeadline ? isInDoubt || TRANSIENT.test(code ?? '') : isInDoubt && code === 'NO_QUORUM') return
     this.kernel.asks.reject(call.ask, isInDoubt ? refusedInDoubt('the message', error) : error)
   }
 
