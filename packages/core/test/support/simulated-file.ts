@@ -55,6 +55,8 @@ export class SimulatedFile {
   }
 
   #markDirty(from: number, to: number): void {
+    // A write of which the disk has taken nothing must not allocate its sector.
+    if (from === to) return
     for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < to; sector++) {
       this.dirty.add(sector)
       this.allocated.add(sector)
