@@ -263,6 +263,9 @@ test.each(Object.keys(FAULTS))('the scheduler makes progress after the remedy fo
   expect((await runSeeds(usual, (seed) => runStory(seed, FAULTS[name]))).failed).toEqual([])
 })
 
+test('a scheduler that ends between a copy and its trim leaves its successor room to copy', () =>
+  runStory(931442464, FAULTS['a disk that scheduled records have filled']))
+
 describe('after a repair', () => {
   function worldWith(): { world: ScheduleWorld; send: Story['send']; damage(text: string): void } {
     const world = new ScheduleWorld(1, undefined, true)

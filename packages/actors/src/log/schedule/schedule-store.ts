@@ -94,6 +94,7 @@ export class ScheduleStore {
   #hasLost = false
   /** Whether the last new items were refused for lack of disk space. */
   #isDiskFull = false
+  #hasCleaned = false
   /** The size of the items that `write` has accepted, and that are not durable yet. */
   #unwrittenBytes = 0
   #gathering: Group | undefined
@@ -433,6 +434,9 @@ export class ScheduleStore {
   /** Copies the pending items among the log's first records to its end, and trims those records. */
   async #clean(): Promise<void> {
     const from = Math.max(this.state.cleanedTo, this.#log.first)
+    // The previous scheduler may have ended between a copy and its trim, and this copy may need that space.
+    if (!this.#hasCleaned && from > this.#log.first) await this.#log.trim(from)
+    this.#hasCleaned = true
     try {
       await this.#copyFrom(from)
     } catch (error) {
