@@ -70,6 +70,8 @@ describe('no read is stale', () => {
   test("from a host whose standby has taken over, with the durability 'store'", async () => {
     const { a, host, run, begin, done } = await relayScene({ options: { store: STORE }, durability: 'store' })
     await run(() => a.ask.add('old'))
+    // The answer must reach the bucket first. Otherwise, its failed append would stop the shard before the read.
+    await host.pass(1000)
     host.stores.bucket.intercept = ({ client }) => (client === 'host' ? 'failed' : undefined)
     const { opened } = host.openElsewhere('standby', { store: STORE, lockWaitMs: 2 * LEASE_MS, onEvent() {} })
     const written = opened.then(async (walrus) => (await openCounters(walrus)).get('a').ask.add('new'))
