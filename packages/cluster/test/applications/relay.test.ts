@@ -218,10 +218,13 @@ test(
     await world.pass(2000)
     const resume = runner.process.stall()
     expect(await successor.add(10)).toBe(11)
+    runner.runs.length = 0
     const read = sender.process.run(() => sender.ask.sum())
     await world.pass(200)
     resume()
     expect(await world.settled('the read', read)).toBe(11)
+    // The failed append of a stale answer can end the relay before the answer leaves, so the result alone proves too little.
+    expect(runner.runs).toEqual([])
   }),
 )
 
