@@ -134,6 +134,8 @@ export async function rules(entries, { jobs, seeds }) {
   }
 }
 
+const UNUSED_NAME = 'TS6133'
+
 /** Each job has its own tree, with at most one patch in it. @type {Suite} */
 export async function museum(entries, { jobs }) {
   const trees = Array.from({ length: jobs }, (_, job) => copyTree(`museum-${job}`))
@@ -150,7 +152,9 @@ export async function museum(entries, { jobs }) {
     const changed = patch && readFileSync(patch, 'utf8').match(/(?<=^\+\+\+ b\/)packages\/\w+/gm)
     if (changed)
       await tsc(['-b', ...new Set(changed)]).catch((error) => {
-        throw new Error(`does not compile: ${error.stdout}`)
+        // Taking a fix out may leave a name unused.
+        const codes = new Set(error.stdout.match(/(?<=error )TS\d+/g))
+        if (codes.size !== 1 || !codes.has(UNUSED_NAME)) throw new Error(`does not compile: ${error.stdout}`)
       })
     for (const folder of packageFolders()) await transpile(join(cwd, relative(root, folder)), 0, tsc)
     await bundle(cwd)
