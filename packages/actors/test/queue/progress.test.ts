@@ -1,19 +1,17 @@
 import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
-import { FAULTS, type Fault, ProgressStory } from './progress-story.js'
-
-async function failuresOf(fault: Fault, from: number) {
-  const { failed } = await runSeeds({ from, seeds: 3, only: 'queue/progress' }, (seed, counts, trace) =>
-    new ProgressStory(seed, fault, counts, trace).tell(),
-  )
-  return failed
-}
+import { FAULTS, ProgressStory } from './progress-story.js'
 
 test.for(FAULTS)('a queue makes progress: %s', async (fault) => {
-  expect(await failuresOf(fault, 1)).toEqual([])
+  const { failed } = await runSeeds({ from: 1, seeds: 3, only: 'queue/progress' }, (seed, counts, trace) =>
+    new ProgressStory(seed, fault, counts, trace).tell(),
+  )
+  expect(failed).toEqual([])
 })
 
 // In each of these seeds, the results would use up the reserve unless starts wait for cleaning.
-test('a full queue makes progress while cleaning is behind', async () => {
-  expect(await failuresOf('the queue fills the disk, and results are larger than inputs', 7)).toEqual([])
+test.for([7, 8, 9])('a full queue makes progress while cleaning is behind (seed %i)', async (seed) => {
+  const fault = 'the queue fills the disk, and results are larger than inputs'
+  const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }
+  await expect(new ProgressStory(seed, fault, counts).tell()).resolves.toBeUndefined()
 })
