@@ -134,11 +134,17 @@ export async function rules(entries, { jobs, seeds }) {
   }
 }
 
-const UNUSED_NAME = 'TS6133'
+/** A copy of the tree whose type check allows unused names, which taking a fix out may leave. @param {string} name */
+function treeForPatches(name) {
+  const tree = copyTree(name)
+  const settings = join(tree, 'tsconfig.base.json')
+  writeFileSync(settings, readFileSync(settings, 'utf8').replace(/("noUnused\w+": )true/g, '$1false'))
+  return tree
+}
 
 /** Each job has its own tree, with at most one patch in it. @type {Suite} */
 export async function museum(entries, { jobs }) {
-  const trees = Array.from({ length: jobs }, (_, job) => copyTree(`museum-${job}`))
+  const trees = Array.from({ length: jobs }, (_, job) => treeForPatches(`museum-${job}`))
   /** @type {Map<string, string | undefined>} */
   const applied = new Map()
   /** One incremental build takes the last patch out and puts the next one in. @param {string} cwd @param {string} [patch] */
@@ -152,9 +158,7 @@ export async function museum(entries, { jobs }) {
     const changed = patch && readFileSync(patch, 'utf8').match(/(?<=^\+\+\+ b\/)packages\/\w+/gm)
     if (changed)
       await tsc(['-b', ...new Set(changed)]).catch((error) => {
-        // Taking a fix out may leave a name unused.
-        const codes = new Set(error.stdout.match(/(?<=error )TS\d+/g))
-        if (codes.size !== 1 || !codes.has(UNUSED_NAME)) throw new Error(`does not compile: ${error.stdout}`)
+        throw new Error(`does not compile: ${error.stdout}`)
       })
     for (const folder of packageFolders()) await transpile(join(cwd, relative(root, folder)), 0, tsc)
     await bundle(cwd)
