@@ -36,11 +36,13 @@ export interface ReadableOptions {
   watermark: Watermark | undefined
   /** Whether the writer is still running, which makes its watermark authoritative. */
   isLive: boolean
-  /**
-   * Set if records that are not acknowledged may still be withdrawn: by a writer that cannot be detected, or by a cluster's next leader.
-   * They are then left out.
-   */
+  /** Set if a writer that cannot be detected may still withdraw records that are not acknowledged. They are then left out. */
   isTailProvisional?: boolean
+  /**
+   * Set to leave out the records of a replica that a cluster's next leader may replace. Only the watermark shows which are committed,
+   * because a replica's stamps say what it has synced itself.
+   */
+  isReplica?: boolean
   /** Set if the topic acknowledges without syncing. Its records then end at a page that a power failure has lost, as in recovery. */
   mayBeUnsynced?: boolean
   /** Continue past damage, for readers that tolerate gaps. */
@@ -58,7 +60,8 @@ export interface ReadableOptions {
  * *confirmed* if they are below the watermark and not from a later epoch, or if a later batch's stamp covers them.
  *
  * The records after those may have been acknowledged before a power failure, or never synced by a killed writer. The files cannot tell
- * which, but the next open keeps them in both cases. So they are synced here, and count too. Without a watermark, all intact records count.
+ * which, but the next open keeps them in both cases. So they are synced here, and count too. Without a watermark, all intact records count,
+ * except in a replica.
  */
 export function findReadable(options: ReadableOptions): ReadablePlace {
   return retryIfRemoved(() => findOnce(options))
@@ -106,6 +109,9 @@ class Tail {
   }
 
   end(): End {
+    const { fs, directory, watermark, isTailProvisional, isReplica } = this.#options
+    // A power failure can lose a new replica's entry, which is not synced.
+    if (isReplica && watermark === undefined) return this.#confirmed
     const bases = this.#bases
     for (let ordinal = this.#firstToScan(); ordinal < bases.length; ordinal++) {
       const base = bases[ordinal]
@@ -116,9 +122,9 @@ class Tail {
       }
       if (!this.#read(base, ordinal)) break
     }
-    const { fs, directory, watermark, isTailProvisional } = this.#options
     if (watermark === undefined) return this.#intact
     this.#requireSynced(watermark)
+    if (isReplica) return this.#confirmed
     this.#confirm()
     if (isTailProvisional || this.#confirmed.offset === this.#intact.offset) return this.#confirmed
     // Sync after the scan, so that the syncs cover all that it found.
@@ -237,13 +243,14 @@ class Tail {
   #advance(baseOffset: number, position: number, offset: number): void {
     const point = { baseOffset, position, offset }
     this.#intact = point
-    const { watermark } = this.#options
+    const { watermark, isReplica } = this.#options
     if (watermark === undefined) return
     if (this.#isWatermarkCurrent && offset <= watermark.offset) {
       this.#confirmed = point
       this.#unconfirmed = []
       return
     }
+    if (isReplica) return
     this.#unconfirmed.push(point)
     this.#confirm()
   }

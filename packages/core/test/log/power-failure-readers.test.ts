@@ -6,7 +6,7 @@ import { TopicStore } from '#core/log/topics/topic-store.js'
 import { viewTopic } from '#core/log/topics/view-topic.js'
 import { WatermarkPlaces } from '#core/log/watermarks/watermark-places.js'
 import { WatermarkSlot, WatermarkWriter } from '#core/log/watermarks/watermark-writer.js'
-import { openWatermarks } from '#core/log/watermarks/watermarks.js'
+import { forgetWatermark, loadWatermarks, openWatermarks, watermarkEntries } from '#core/log/watermarks/watermarks.js'
 import { mayHoldUnseen } from '#core/storage/lock-holder.js'
 import { publishFile } from '#core/storage/publish-file.js'
 import { append, appendSynced, openPartition } from '../support/partition.js'
@@ -33,6 +33,16 @@ class Writer {
       this.acknowledge(name)
     }
     this.#watermarks.sync()
+  }
+
+  /** Makes the log the folder of a cluster's first node. */
+  join(places: object): void {
+    publishFile(this.disk, LOG, 'node.json', Buffer.from(JSON.stringify({ node: 1, places })))
+  }
+
+  /** Syncs a record without moving the watermark, as a replica does while it waits for the others. */
+  sync(name: string): void {
+    appendSynced(this.#topics.get(name)!.log, 'uncommitted')
   }
 
   write(name: string): void {
@@ -94,10 +104,36 @@ describe('without a writer', () => {
   ])("a node's records above its watermark are backed up, and read only if it has no peers: $shown", (node) => {
     const writer = new Writer()
     const { disk } = writer
-    publishFile(disk, LOG, 'node.json', Buffer.from(JSON.stringify({ node: 1, places: node.peers })))
+    writer.join(node.peers)
     writer.write('debits')
     backUp(disk)
     expect([endOf(disk, 'debits'), endOf(disk, 'debits', COPY)]).toEqual([node.shown, 2])
+  })
+
+  test.each([
+    { peers: { 1: {} }, shown: 6 },
+    { peers: { 1: {}, 2: {} }, shown: 1 },
+  ])("a node's stamps do not show that its peers have a record: $shown", (node) => {
+    const writer = new Writer()
+    const { disk } = writer
+    writer.join(node.peers)
+    // The third begins a new segment, whose header has a stamp too.
+    for (let count = 0; count < 5; count++) writer.sync('debits')
+    backUp(disk)
+    expect([endOf(disk, 'debits'), endOf(disk, 'debits', COPY)]).toEqual([node.shown, 6])
+  })
+
+  test.each([
+    { peers: { 1: {} }, shown: 6 },
+    { peers: { 1: {}, 2: {} }, shown: 0 },
+  ])('a node that has lost its watermark shows records only if it has no peers: $shown', (node) => {
+    const writer = new Writer()
+    const { disk } = writer
+    writer.join(node.peers)
+    for (let count = 0; count < 5; count++) writer.sync('debits')
+    for (const entry of watermarkEntries(loadWatermarks(disk, LOG)!).values()) forgetWatermark(disk, LOG, entry)
+    backUp(disk)
+    expect([endOf(disk, 'debits'), endOf(disk, 'debits', COPY)]).toEqual([node.shown, 6])
   })
 })
 

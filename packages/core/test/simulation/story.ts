@@ -292,7 +292,7 @@ export class Story {
   /**
    * Checks read-only access without a writer. If the tail is provisional, the latest watermark must expose exactly the acknowledged records,
    * and a stale one no others. Otherwise any watermark must expose all acknowledged records, and only records that survive a power failure.
-   * Returns the number of intact records.
+   * A replica must expose none beyond its watermark. Returns the number of intact records.
    */
   #checkReadOnly(): number {
     const place = { directory: DIRECTORY, partition: 0, isLive: false, skip: false }
@@ -306,6 +306,9 @@ export class Story {
         const stale = watermarks[this.recoveries % watermarks.length]
         const past = readable(stale)
         if (past > this.#acknowledged) throw new Error(`${past} records are readable by a stale watermark`)
+        const replica = findReadable({ ...place, fs: this.disk, watermark: stale, isReplica: true })
+        if (replica.offset > Math.max(stale.offset, replica.offsetFirst))
+          throw new Error(`a replica shows ${replica.offset} records, but its watermark is at ${stale.offset}`)
         // Use a clone, because the reader's syncs would hide a recovery that omits its own.
         const disk = this.disk.clone()
         const show = (): number => findReadable({ ...place, fs: disk, watermark: stale }).offset

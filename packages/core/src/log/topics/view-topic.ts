@@ -49,7 +49,8 @@ export function viewTopic(
 ): TopicView {
   const config = new TopicStore(fs, directory).get(name)
   const walCheck = new WalCheck(fs)
-  const common = { fs, skip, walCheck, mayBeUnsynced: !isSynced(config.durability) }
+  const isReplica = !hasUncommitted && nodeFolderOf(fs, directory)?.isAlone === false
+  const common = { fs, skip, walCheck, isReplica, mayBeUnsynced: !isSynced(config.durability) }
   const view = ({ of }: PublishedWatermarks, partition: number, isTailProvisional: boolean): PartitionView => {
     const { watermark, isLive } = of(config, partition)
     const place = { partition, directory: path.join(directory, name, String(partition)), watermark }
@@ -57,9 +58,7 @@ export function viewTopic(
   }
   const load = (): PublishedWatermarks => publishedWatermarks(lockHolder(directory), loadWatermarks(fs, directory))
   const before = load()
-  const isProvisional =
-    before.mayHaveUnseenWriter || (!hasUncommitted && nodeFolderOf(fs, directory)?.isAlone === false)
-  const partitions = Array.from({ length: config.partitions }, (_, at) => view(before, at, isProvisional))
+  const partitions = Array.from({ length: config.partitions }, (_, at) => view(before, at, before.mayHaveUnseenWriter))
   const isPastWatermark = ({ readable, watermark }: PartitionView): boolean =>
     readable.offset > (watermark?.offset ?? 0)
   if (!partitions.some(isPastWatermark)) return { config, partitions }
