@@ -36,7 +36,7 @@ const PARTS = {
         (how) => `judge.mjs --seconds ${15 * minutes} --seed ${seed}${how}`,
       ),
   },
-  // Its least work takes about a quarter of an hour on two cores.
+  // Its least work takes about 40 minutes on two cores.
   power: { share: 2, steps: (minutes) => ['power.mjs --sabotage', `power.mjs --minutes ${minutes}`] },
   mutants: { share: 2, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
