@@ -20,7 +20,8 @@ export const FILE_SYSTEMS = {
     options: 'errors=remount-ro,data=writeback,noauto_da_alloc',
     sectorBytes: [512, 4096],
   },
-  xfs: { mkfs: 'mkfs.xfs -qf', options: 'nouuid', sectorBytes: [512, 4096] },
+  // XFS cannot replay its log over a torn directory block, and then refuses to mount.
+  xfs: { mkfs: 'mkfs.xfs -qf', options: 'nouuid', sectorBytes: [4096] },
   btrfs: { mkfs: 'mkfs.btrfs -qf', options: 'nodiscard', sectorBytes: [4096] },
 }
 
