@@ -174,8 +174,12 @@ const FAULTS: Record<string, (story: Story) => Promise<number>> = {
 
   async 'a disk that another program has filled'(story) {
     const { world } = story
-    world.diskBytes = world.logBytes + world.below(500)
+    const freeBytes = world.below(500)
+    world.diskBytes = world.logBytes + freeBytes
     if (world.below(2) === 0) world.restart()
+    // A trim may be under way. The other program also takes the space that it frees.
+    await world.pass(100)
+    world.diskBytes = Math.min(world.diskBytes, world.logBytes + freeBytes)
     await story.last()
     expect(world.failures).toContainEqual(expect.stringContaining('DISK_FULL'))
     world.diskBytes = Number.POSITIVE_INFINITY
@@ -265,6 +269,11 @@ test.each(Object.keys(FAULTS))('the scheduler makes progress after the remedy fo
 
 test('a scheduler that ends between a copy and its trim leaves its successor room to copy', () =>
   runStory(931442464, FAULTS['a disk that scheduled records have filled']))
+
+test.each([44119454, 44119464])(
+  'the scheduler reports a disk that fills up during a trim, and recovers: seed %i',
+  (seed) => runStory(seed, FAULTS['a disk that another program has filled']),
+)
 
 describe('after a repair', () => {
   function worldWith(): { world: ScheduleWorld; send: Story['send']; damage(text: string): void } {
