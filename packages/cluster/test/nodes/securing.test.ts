@@ -70,10 +70,10 @@ test('securing a cluster one node at a time under load loses no records, and aft
     expect(await nodes.valuesAt(id, 'before')).toEqual(before)
     expect(await nodes.valuesAt(id, 'after')).toEqual(after)
   }
-  // Node 3 may have caught up with the leader before it has heard from the other node.
-  const status = await until('node 3 hears all nodes', async () => {
+  // Node 3 may have caught up with the leader before it can ask the other node. It reports the security only of nodes that answer.
+  const status = await until('all nodes answer node 3', async () => {
     const found = await nodes.status(3)
-    return found.nodes.every(({ state }) => state !== 'gone') && found
+    return found.nodes.every(({ state, security }) => state !== 'gone' && security !== undefined) && found
   })
   expect(status).toMatchObject({ security: 'secure', nodes: Array(3).fill({ security: { mode: 'tls-only' } }) })
 
