@@ -143,9 +143,12 @@ export async function repairMissingInvoice(page: Page, incident: Incident): Prom
   await shows(attention, 'Nothing needs attention')
 }
 
-/** Runs in the page. Previews and the details of problems may end in an ellipsis, because their own views have the whole text. */
+/**
+ * Runs in the page. Previews and the details of problems may end in an ellipsis, because their own views have the whole text.
+ * A value is judged by its `pre`, because spaces at the end of a wrapped line hang past the edge, and widen the box of their `span`.
+ */
 const CLIPPED = `[...document.querySelectorAll('.top *, main *, dialog[open] *')]
-  .filter((element) => element.checkVisibility() && !element.closest('svg, input, .unseen, .preview, .key, .chart'))
+  .filter((element) => element.checkVisibility() && !element.closest('svg, input, .unseen, .preview, .key, .chart, pre.value > span'))
   .filter((element) => {
     const { left, right } = element.getBoundingClientRect()
     const cutsContent = getComputedStyle(element).overflowX !== 'visible' && element.scrollWidth > element.clientWidth
