@@ -1,12 +1,10 @@
 import type { MessagePort } from 'node:worker_threads'
 import {
-  answerCall,
   assert,
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchLength,
   batchRecordCount,
-  type CallMessage,
   CURSOR_TOPIC,
   freeBytes,
   internStrings,
@@ -43,6 +41,7 @@ import { finishMove } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/read-tasks.js'
 import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
+import { answerCalls } from './answer-calls.js'
 import { ForwardedLane, type ForwardedLaneOptions } from './forwarded-lane.js'
 import { GrowthWatch, type WatchedTopic } from './growth-watch.js'
 import { type CheckedTopic, LossWatch } from './loss-watch.js'
@@ -140,9 +139,7 @@ export class ForwardingLoop {
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve
     })
-    control.on('message', (call: CallMessage) =>
-      answerCall(this.#methods, internStrings(call), (answer) => control.postMessage(answer)),
-    )
+    answerCalls(control, this.#methods)
   }
 
   readonly #methods: Omit<WriterCalls<ForwardedPartition>, 'openProducer' | 'setDurability' | 'stop' | 'close'> & {

@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads'
-import type { Durability, Home, RecoveryMode, WatermarkPlace } from '@walrus-log/core'
+import type { AnswerMessage, Durability, Home, RecoveryMode, WatermarkPlace } from '@walrus-log/core'
 import type { SyncThreadData } from '../commit/messages.js'
 import type { OpeningCalls } from '../common/opening-calls.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
@@ -111,4 +111,9 @@ export interface WriterThreadData extends Omit<SyncThreadData, 'thread' | 'sync'
   resume: PartitionAssignment[]
   /** Large batches that the dead writer had received and may not have written. */
   largeBatches: readonly LargeBatch[]
+}
+
+/** Several replies in one message. Only the forwarding thread sends it. */
+export interface GatheredAnswers {
+  answers: AnswerMessage[]
 }

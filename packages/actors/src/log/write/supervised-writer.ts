@@ -43,6 +43,7 @@ import { openLanes } from '../lanes/lane-table.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import {
+  type GatheredAnswers,
   noteProducer,
   type OpenedInPartition,
   type PartitionAssignment,
@@ -50,6 +51,8 @@ import {
   type WriterPartition,
 } from './messages.js'
 import type { StartWriter, WriterThreads } from './writer-threads.js'
+
+type FromWriter = AnswerMessage | GatheredAnswers | WriterNotice
 
 export interface SupervisedWriterOptions<Assignment extends WriterPartition = PartitionAssignment> {
   memory: SharedMemory
@@ -223,16 +226,17 @@ export class SupervisedWriter<Assignment extends WriterPartition = PartitionAssi
       resume,
       largeBatches: this.#largeBatches.held,
     })
-    const receive = (message: AnswerMessage | WriterNotice): void => {
+    const receive = (message: FromWriter): void => {
       // Ignore late messages from a dead writer. Its calls were resent, and its replies about producers may be stale.
       if (this.#threads !== threads) return
       if ('type' in message) this.#options.onEvent({ ...message, writer: this.writer })
+      else if ('answers' in message) for (const answer of message.answers) this.#calls.receive(internStrings(answer))
       else this.#calls.receive(internStrings(message))
     }
     threads.control.on('message', receive)
     threads.control.unref()
     void threads.ended.then((end) => {
-      for (const message of threads.undelivered ?? []) receive(message as AnswerMessage | WriterNotice)
+      for (const message of threads.undelivered ?? []) receive(message as FromWriter)
       this.#onEnd(end)
     })
     return threads
