@@ -102,7 +102,10 @@ export class JobApplications implements Applications {
     const add: Add = { id, input, isAcknowledged: false }
     adds.push(add)
     const options = { id, priority: below(random, 2), afterMs: oneOf(random, [undefined, undefined, 500]) }
-    const added = await jobs.add(input, options).catch((error) => (isOutage(error) ? undefined : Promise.reject(error)))
+    const added = await jobs.add(input, options).catch((error): undefined => {
+      if (systemErrorCode(error) === 'DISK_FULL') this.book.refuse(add)
+      else if (!isOutage(error)) throw error
+    })
     this.world.say(`  application ${process.host}: add ${input.add} of ${id}: ${JSON.stringify(added)}`)
     if (added === undefined) return
     this.book.acknowledge(add, added.isNew)
@@ -170,9 +173,17 @@ export class JobApplications implements Applications {
         await connected.pause(2000)
       }
     }
+    // A queue that has refused adds must accept and run one again, now that every disk has room.
+    const addLast = async (queue: Jobs): Promise<void> => {
+      const input = { add: this.book.adds.length, fate: undefined, padding: '' }
+      await connected.insist(() => connected.pause(1000).then(() => queue.add(input, { id: 'last' })), 'DISK_FULL')
+      assert.equal((await connected.insist(() => queue.result('last'))).add, input.add)
+    }
     const finished = process.run(async (walrus) => {
       const queue = await this.#open(process, walrus)
-      return connected.insist(() => read(queue))
+      const found = await connected.insist(() => read(queue))
+      if (this.book.adds.some(({ isRefused }) => isRefused)) await addLast(queue)
+      return found
     })
     return this.world.settled('all jobs have finished', finished, FINISH_MS)
   }

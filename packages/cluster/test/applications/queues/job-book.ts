@@ -17,6 +17,8 @@ export interface Add {
   input: Input
   isAcknowledged: boolean
   isNew?: boolean | undefined
+  /** Whether it was rejected with `DISK_FULL`, which promises that nothing was stored. */
+  isRefused?: boolean
 }
 
 /** One call of the handler. */
@@ -34,6 +36,7 @@ export class JobBook {
   readonly runs: Run[] = []
   /** The hosts of the workers that have died or stopped, or may have been silent. */
   readonly disturbed = new Set<number>()
+  hasFilledDisk = false
   readonly #concurrency: number
 
   constructor(concurrency: number) {
@@ -46,6 +49,11 @@ export class JobBook {
     assert(!(isNew && earlier), `the id ${add.id} was new for adds ${earlier?.input.add} and ${add.input.add}`)
     Object.assign(add, { isAcknowledged: true, isNew })
     this.acknowledged.push(add)
+  }
+
+  refuse(add: Add): void {
+    assert(this.hasFilledDisk, `add ${add.input.add} was refused, but no disk has been full`)
+    add.isRefused = true
   }
 
   /** A job repeats only if its handler has thrown, or its worker was disturbed. The limit holds across all other workers. */
@@ -72,6 +80,7 @@ export class JobBook {
     }
     for (const { id, state, input, result, error } of jobs) {
       assert.equal(this.adds[input.add].id, id, `job ${id} has the input of another`)
+      assert(!this.adds[input.add].isRefused, `job ${id} exists, but its add ${input.add} was refused`)
       if (state === 'done') assert.deepEqual(result, input, `job ${id} has the wrong result`)
       else assert(/crash|died/.test(error!) && this.disturbed.size > 0, `job ${id} has failed: ${error}`)
     }

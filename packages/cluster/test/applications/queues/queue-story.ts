@@ -57,6 +57,7 @@ export class QueueStory {
       const { jobs, isTrimmed } = await applications.finish()
       book.requireFinished(jobs)
       this.#count('(jobs)', jobs.length)
+      this.#count('(refused adds)', book.adds.filter(({ isRefused }) => isRefused).length)
       this.#count('(trimmed queues)', Number(isTrimmed))
       if (backups.acknowledged === undefined) return
 
@@ -87,6 +88,7 @@ export class QueueStory {
       (scene) => {
         if (SILENCING.test(name)) disturbed.add(scene.seat.process.host)
         if (SILENCING_ALL.test(name)) for (let host = 0; host < 1000; host++) disturbed.add(host)
+        if (name === 'has a full disk') applications.book.hasFilledDisk = true
         return action(scene)
       },
     ]

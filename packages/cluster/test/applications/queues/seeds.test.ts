@@ -13,3 +13,12 @@ test('a queue on a cluster loses no job, and repeats none of a sound worker, whi
   expect(failed).toEqual([])
   if (hasEnoughSeeds(counts, SEEDS)) expect(counts.faults.get('(trimmed queues)')).toBeGreaterThan(0)
 })
+
+test.each([851396300, 423108317])(
+  "an add that the leader's full disk refuses leaves no job, and the queue accepts adds again (seed %i)",
+  async (seed) => {
+    const counts = { actions: 0, faults: new Map() }
+    await runStory((say) => maybeSecured(seed, new QueueStory(seed, say)), counts, undefined)
+    expect(counts.faults.get('(refused adds)')).toBeGreaterThan(0)
+  },
+)
