@@ -5,7 +5,7 @@
 export interface FileSystem {
   /** Opens an existing file. Mode `create` makes a new one instead, and fails with `EEXIST` if it exists. */
   open(path: string, mode: 'read' | 'write' | 'create'): OpenFile
-  /** Returns the names in no particular order. Throws `ENOENT` if the directory does not exist. */
+  /** Returns the names in no particular order, including one whose file a rename replaces meanwhile. Throws `ENOENT` if the directory does not exist. */
   list(directory: string): string[]
   /** Durably creates the directory and any missing parents. */
   makeDirectory(directory: string): void

@@ -162,6 +162,17 @@ function finishRemoval(aside: string): void {
   }
 }
 
+/** The `statfs` types of ext4 and XFS, which keep a directory entry in its place when a rename replaces the file. */
+const STABLE_ENTRIES = [0xef53, 0x58465342]
+
+function hasStableEntries(directory: string): boolean {
+  try {
+    return process.platform === 'linux' && STABLE_ENTRIES.includes(fs.statfsSync(directory).type)
+  } catch {
+    return false
+  }
+}
+
 function unmovable(cause: unknown): Error {
   const advice =
     "a folder in a container's image cannot be renamed, nor moved to another disk; copy the log to one volume first"
@@ -186,10 +197,21 @@ export class NodeFileSystem implements FileSystem {
   }
 
   list(directory: string): string[] {
-    const names = fs.readdirSync(directory)
+    const first = fs.readdirSync(directory)
+    const names = hasStableEntries(directory) ? first : this.#listAgain(directory, first)
     if (IS_WINDOWS)
       for (const name of names) if (name.startsWith(REMOVED_PREFIX)) finishRemoval(path.join(directory, name))
     return names.filter((name) => !FOREIGN.test(name))
+  }
+
+  /**
+   * POSIX lets a listing omit a file that a rename replaces meanwhile, and btrfs does. A segment that is being compressed would then look
+   * lost or trimmed. One rename cannot overlap two listings, so one of them has the name.
+   */
+  #listAgain(directory: string, first: string[]): string[] {
+    const names = new Set(fs.readdirSync(directory))
+    for (const name of first) if (!names.has(name) && this.exists(path.join(directory, name))) names.add(name)
+    return [...names]
   }
 
   makeDirectory(directory: string): void {

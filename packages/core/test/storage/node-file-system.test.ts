@@ -186,3 +186,37 @@ describe('a sync', () => {
     expect(fs.readFileSync(`${name}.moved`, 'utf8')).toBe('data')
   })
 })
+
+describe('a listing', () => {
+  const [BTRFS, EXT4] = [0x9123683e, 0xef53]
+
+  /** A directory with the files `a` and `b`, on a file system of this type. `during` may change what each `readdir` returns. */
+  function listed(type: number, during: (names: string[], call: number, directory: string) => string[]) {
+    const directory = temporaryDirectory()
+    for (const name of ['a', 'b']) fs.writeFileSync(path.join(directory, name), '')
+    const readdir = fs.readdirSync
+    let calls = 0
+    vi.spyOn(fs, 'statfsSync').mockReturnValue({ type })
+    const spy = vi.spyOn(fs, 'readdirSync').mockImplementation(() => during(readdir(directory), calls++, directory))
+    const names = system.list(directory).sort()
+    spy.mockRestore()
+    return { names, calls }
+  }
+
+  it.each([0, 1])('has a file that btrfs omits because a rename replaces it during readdir %i', (omitting) => {
+    const { names } = listed(BTRFS, (all, call) => all.filter((name) => call !== omitting || name !== 'a'))
+    expect(names).toEqual(['a', 'b'])
+  })
+
+  it('lacks a file that was removed after the first readdir', () => {
+    const { names } = listed(BTRFS, (all, _, directory) => {
+      fs.rmSync(path.join(directory, 'a'), { force: true })
+      return all
+    })
+    expect(names).toEqual(['b'])
+  })
+
+  it.runIf(process.platform === 'linux')('takes one readdir on ext4', () => {
+    expect(listed(EXT4, (all) => all)).toEqual({ names: ['a', 'b'], calls: 1 })
+  })
+})
