@@ -196,8 +196,9 @@ describe('a listing', () => {
     for (const name of ['a', 'b']) fs.writeFileSync(path.join(directory, name), '')
     const readdir = fs.readdirSync
     let calls = 0
-    vi.spyOn(fs, 'statfsSync').mockReturnValue({ type })
-    const spy = vi.spyOn(fs, 'readdirSync').mockImplementation(() => during(readdir(directory), calls++, directory))
+    vi.spyOn(fs, 'statfsSync').mockReturnValue({ type } as fs.StatsFs)
+    const spy = vi.spyOn(fs, 'readdirSync')
+    spy.mockImplementation(() => during(readdir(directory), calls++, directory) as never)
     const names = system.list(directory).sort()
     spy.mockRestore()
     return { names, calls }
