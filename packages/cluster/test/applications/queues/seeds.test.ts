@@ -17,7 +17,7 @@ test('a queue on a cluster loses no job, and repeats none of a sound worker, whi
 test.each([851396300, 423108317])(
   "an add that the leader's full disk refuses leaves no job, and the queue accepts adds again (seed %i)",
   async (seed) => {
-    const counts = { actions: 0, faults: new Map() }
+    const counts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
     await runStory((say) => maybeSecured(seed, new QueueStory(seed, say)), counts, undefined)
     expect(counts.faults.get('(refused adds)')).toBeGreaterThan(0)
   },
