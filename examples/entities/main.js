@@ -10,7 +10,7 @@ import path from 'node:path'
 const SALES = Number(process.argv[2] ?? 2_000)
 
 class Shop {
-  /** For each customer, the purchase count returned by each sale. @type {number[][]} */
+  /** For each customer, the purchase count returned by each sale, in the order of sending. @type {number[][]} */
   answers = []
   sales = 0
   longestMs = 0
@@ -21,9 +21,11 @@ class Shop {
     this.process = fork(new URL('./shop.js', import.meta.url), [String(id), dataDir, ...member])
     this.process.on(
       'message',
-      (/** @type {{ news?: object, sold?: Record<'customer' | 'count' | 'ms', number> }} */ { news, sold }) => {
+      (/** @type {{ news?: object, sold?: Record<'customer' | 'index' | 'count' | 'ms', number> }} */ { news, sold }) => {
         if (sold === undefined) return void this.process.emit('news', news)
-        this.answers[sold.customer] = [...(this.answers[sold.customer] ?? []), sold.count]
+        // Sales run in the order of sending, but their answers may arrive in another.
+        this.answers[sold.customer] ??= []
+        this.answers[sold.customer][sold.index] = sold.count
         this.longestMs = Math.max(this.longestMs, sold.ms)
         this.sales++
       },
@@ -79,7 +81,7 @@ for (const shop of shops) {
     const answers = shop.answers[customer] ?? []
     const known = purchases[shop.name] ?? 0
     // The killed shop may have made sales whose replies it never received.
-    if (shop === first) assert(known >= Math.max(0, ...answers) && new Set(answers).size === answers.length)
+    if (shop === first) assert(known >= answers.length && answers.every((count, index) => count === index + 1))
     else
       assert.deepEqual(
         answers,

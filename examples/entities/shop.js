@@ -36,6 +36,8 @@ const whereAll = () => Promise.all(keys.map((key) => ask(key).pid()))
 while (new Set(await whereAll()).size < 3) await sleep(200)
 await meet({ pids: await whereAll() })
 
+/** How many sales this shop has begun, for each customer. */
+const begun = keys.map(() => 0)
 let isOpen = true
 process.once('message', () => {
   isOpen = false
@@ -48,9 +50,10 @@ await meet({ pids: await whereAll(), purchases: await Promise.all(keys.map((key)
 async function sell() {
   while (isOpen) {
     const customer = Math.floor(Math.random() * CUSTOMERS)
+    const index = begun[customer]++
     const startMs = performance.now()
     const count = await ask(`customer ${customer}`).buy(shop)
-    process.send?.({ sold: { customer, count, ms: performance.now() - startMs } })
+    process.send?.({ sold: { customer, index, count, ms: performance.now() - startMs } })
   }
 }
 
