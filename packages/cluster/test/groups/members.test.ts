@@ -15,6 +15,8 @@ import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 const KEY = { group: 'g', topic: 't', createdMs: 1 }
 const TIMEOUT_MS = 2000
 const SETTLED_MS = 3 * SESSION_TIMEOUT_MS
+/** Covers the delays of a write and of the heartbeats that pass a partition on. */
+const HANDOVER_MS = 2000
 
 interface Member {
   state: DistantMember
@@ -185,10 +187,27 @@ class Story {
 
   #depose = (): void => {}
 
-  async #checkSettled(): Promise<void> {
-    await this.#pass(SETTLED_MS + TIMEOUT_MS + LONG_POLL_MS)
+  async #list() {
     const listed = (await this.#coordinator.groups('t'))[0]?.assignments ?? []
-    const members = listed.map(({ id, ...shown }) => ({ ...this.#members.get(id)!, ...shown }))
+    return listed.map(({ id, ...shown }) => ({ ...this.#members.get(id)!, ...shown }))
+  }
+
+  /** A blocked member can become overdue at any time, so this waits for a handover that has just begun. */
+  async #settle(): Promise<void> {
+    const blockedOwners = async (): Promise<number> =>
+      (await this.#list()).filter(({ blockedMs, partitions }) => blockedMs !== undefined && partitions.length > 0)
+        .length
+    await this.#pass(SETTLED_MS + TIMEOUT_MS + LONG_POLL_MS - HANDOVER_MS)
+    let before: number
+    do {
+      before = await blockedOwners()
+      await this.#pass(HANDOVER_MS)
+    } while ((await blockedOwners()) < before)
+  }
+
+  async #checkSettled(): Promise<void> {
+    await this.#settle()
+    const members = await this.#list()
     assert.equal(members.length, this.#members.size, 'a blocked member stays in its group')
     const running = members.filter(({ blockedSinceMs }) => blockedSinceMs === undefined)
     for (const { blockedSinceMs, blockedMs } of members)
@@ -238,4 +257,10 @@ test('blocked members give way and return, and a repair reaches its member at mo
   if (!hasEnoughSeeds(counts, usual.seeds)) return
   const outcomes = ['done', 'kept while blocked', 'not yet', 'settled with a blocked member', 'silent']
   expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(outcomes))
+})
+
+test('a member that becomes overdue just before a check passes its partition on (seed 865158910)', async () => {
+  const counts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+  await new Story(865158910, counts).run()
+  expect(counts.faults.get('settled with a blocked member')).toBeGreaterThan(0)
 })
