@@ -21,7 +21,9 @@ class Shop {
     this.process = fork(new URL('./shop.js', import.meta.url), [String(id), dataDir, ...member])
     this.process.on(
       'message',
-      (/** @type {{ news?: object, sold?: Record<'customer' | 'index' | 'count' | 'ms', number> }} */ { news, sold }) => {
+      (
+        /** @type {{ news?: object, sold?: Record<'customer' | 'index' | 'count' | 'ms', number> }} */ { news, sold },
+      ) => {
         if (sold === undefined) return void this.process.emit('news', news)
         // Sales run in the order of sending, but their answers may arrive in another.
         this.answers[sold.customer] ??= []
