@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { FAULTS, ProgressStory } from './progress-story.js'
 
 test.for(FAULTS)('a queue makes progress: %s', async (fault) => {
@@ -12,6 +12,6 @@ test.for(FAULTS)('a queue makes progress: %s', async (fault) => {
 // In each of these seeds, the results would use up the reserve unless starts wait for cleaning.
 test.for([7, 8, 9])('a full queue makes progress while cleaning is behind (seed %i)', async (seed) => {
   const fault = 'the queue fills the disk, and results are larger than inputs'
-  const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }
+  const counts = newCounts()
   await expect(new ProgressStory(seed, fault, counts).tell()).resolves.toBeUndefined()
 })

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { runWriterStory, type StoryShape } from './writer-story.js'
 
@@ -27,8 +27,6 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
   })
 
   it('never run a sync turn inside the one that the writer waits for', () => {
-    expect(() =>
-      runWriterStory(SHAPE, 338_826_900, { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }),
-    ).not.toThrow()
+    expect(() => runWriterStory(SHAPE, 338_826_900, newCounts())).not.toThrow()
   })
 })

@@ -8,7 +8,7 @@ import { expect, test } from 'vitest'
 import { Heartbeats } from '#cluster/client/heartbeats.js'
 import { GroupCoordinator, LONG_POLL_MS } from '#cluster/groups/coordinator.js'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
-import { hasEnoughSeeds, runSeeds, type TortureCounts } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds, type TortureCounts } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
@@ -260,7 +260,7 @@ test('blocked members give way and return, and a repair reaches its member at mo
 })
 
 test('a member that becomes overdue just before a check passes its partition on (seed 865158910)', async () => {
-  const counts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+  const counts = newCounts()
   await new Story(865158910, counts).run()
   expect(counts.faults.get('settled with a blocked member')).toBeGreaterThan(0)
 })

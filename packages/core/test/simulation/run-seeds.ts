@@ -14,6 +14,8 @@ export interface TortureCounts {
   faults: Map<string, number>
 }
 
+export const newCounts = (): TortureCounts => ({ seeds: 0, actions: 0, recoveries: 0, faults: new Map() })
+
 export type Trace = (line: string) => void
 
 const isTortureRun = process.env['WALRUS_TORTURE_SEEDS'] !== undefined
@@ -45,7 +47,7 @@ export async function runSeeds(
   const seeds = Number(process.env['WALRUS_TORTURE_SEEDS'] ?? usual.seeds)
   const from = Number(process.env['WALRUS_TORTURE_FROM'] ?? usual.from)
   const isOne = isTortureRun && seeds === 1
-  const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+  const counts = newCounts()
   const failed: string[] = []
   const failedSeeds: number[] = []
   const startMs = now()

@@ -2,7 +2,15 @@ import { describe, expect, it } from 'vitest'
 import { modelOnce } from '../model/run-model.js'
 import { below, randomOf } from '../support/random.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
-import { chooseFaults, countFaults, hasEnoughSeeds, runSeeds, type TortureCounts, type Trace } from './run-seeds.js'
+import {
+  chooseFaults,
+  countFaults,
+  hasEnoughSeeds,
+  newCounts,
+  runSeeds,
+  type TortureCounts,
+  type Trace,
+} from './run-seeds.js'
 import { randomAction, Story } from './story.js'
 
 /** Enough seeds for every fault to occur. */
@@ -29,13 +37,13 @@ describe('a log under power failures, I/O errors, full disks and bit rot', () =>
   })
 
   it('can be backed up after a power failure moved its first offset back', () => {
-    const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+    const counts = newCounts()
     modelOnce(24_421, counts)
     expect(counts.actions).toBeGreaterThan(0)
   })
 
   it.each([377_025_793, 377_025_861])('recovers after a reader has met a failed write-back (seed %i)', (seed) => {
-    const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+    const counts = newCounts()
     partitionOnce(seed, counts)
     expect([...counts.faults.keys()]).toContain('write-back error')
   })

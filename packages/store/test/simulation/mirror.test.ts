@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory, runVanishingStory } from '../mirror/story.js'
 
 test('every commit restores to a consistent cut that includes all data reported as stored', async () => {
@@ -19,7 +19,7 @@ test('after objects are lost, stored() resolves only once the bucket is restorab
 test.each([10, 38])(
   'moving a tail to a pack skips a lost object and leaves it to be repaired (seed %i)',
   async (seed) => {
-    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
+    const counts = newCounts()
     await runVanishingStory(seed, counts)
     expect(counts.faults.get('object lost')).toBeGreaterThan(0)
   },
@@ -28,7 +28,7 @@ test.each([10, 38])(
 test.each([1180, 1189])(
   'a partition that a power failure truncated below its first offset waits for recovery (seed %i)',
   async (seed) => {
-    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
+    const counts = newCounts()
     await runStory(seed, counts)
     expect(counts.faults.get('power failure')).toBeGreaterThan(0)
   },

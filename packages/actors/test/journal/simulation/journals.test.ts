@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { newCounts, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { type Random, randomOf } from '../../../../core/test/support/random.js'
 import { JournalStory } from './journal-story.js'
 import { rollout } from './rollout.js'
@@ -31,7 +31,7 @@ test('a sender whose last replies were trimmed gets them by asking again', async
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
   const random = randomOf(5)
-  const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
+  const counts = newCounts()
   await new JournalStory(rollout(random, true), random, counts).run()
   expect(counts.faults.get('refused: UNKNOWN_OUTCOME')).toBeGreaterThan(0)
 })

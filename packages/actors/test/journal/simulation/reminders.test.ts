@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { newCounts, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { randomOf } from '../../../../core/test/support/random.js'
 import { ReminderStory } from './reminder-story.js'
 
@@ -21,7 +21,7 @@ test.each([580_239_384, 580_239_548])(
   async (seed) => {
     const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warnings.mockRestore())
-    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }
+    const counts = newCounts()
     await expect(new ReminderStory(true, randomOf(seed), counts).run()).resolves.toBeUndefined()
   },
 )

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { hasEnoughSeeds, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds } from '../../../../core/test/simulation/run-seeds.js'
 import { maybeSecured, runStory } from '../../world/run-story.js'
 import { QueueStory } from './queue-story.js'
 
@@ -17,7 +17,7 @@ test('a queue on a cluster loses no job, and repeats none of a sound worker, whi
 test.each([851396300, 423108317])(
   "an add that the leader's full disk refuses leaves no job, and the queue accepts adds again (seed %i)",
   async (seed) => {
-    const counts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
+    const counts = newCounts()
     await runStory((say) => maybeSecured(seed, new QueueStory(seed, say)), counts, undefined)
     expect(counts.faults.get('(refused adds)')).toBeGreaterThan(0)
   },

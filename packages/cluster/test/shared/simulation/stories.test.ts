@@ -1,10 +1,10 @@
 // Scripted stories of the shared log's simulation. Each has the workload and the rules of the seeds.
 
 import { test } from 'vitest'
+import { newCounts } from '../../../../core/test/simulation/run-seeds.js'
 import { type Script, tellSharedStory } from '../shared-story.js'
 
-const tell = (seed: number, script: Script): Promise<void> =>
-  tellSharedStory(seed, { seeds: 1, actions: 0, recoveries: 0, faults: new Map() }, undefined, script)
+const tell = (seed: number, script: Script): Promise<void> => tellSharedStory(seed, newCounts(), undefined, script)
 
 test('no survivor skips a record after a standby has had the log', { tags: 'deep' }, async () => {
   for (const seed of [1, 2, 3])
