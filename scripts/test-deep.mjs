@@ -5,20 +5,40 @@ import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import { readOptions, refuse } from './options.mjs'
 import { prepare, root, runNode } from './prepare.mjs'
+import { RESULTS_FILE, recordResult, resultsOf } from './release/results.mjs'
+import { sum } from './test-durations.mjs'
+import { filesOf } from './test-tiers.mjs'
 
 /**
  * @typedef {object} Part
- * @property {number} share of `--minutes`, relative to the other parts that run. With 0, the part has a fixed amount of work.
  * @property {(minutes: number) => string[]} steps each a script in this folder, with its arguments
+ * @property {number} [share] of `--minutes`, relative to the other parts. Without one, the part has a fixed amount of work.
+ * @property {boolean} [usesSources] it builds or packs the product itself, so it counts as loading all of it
  */
 
 const seed = randomInt(1, 1e9)
+/** The soak test needs this long to trim every internal topic. */
+const SOAK_MINUTES = 20
+
+/** One step for each package's tests, so that a fix repeats only those that load it. */
+const testFolders = () => new Set(filesOf('deep').map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))
 
 /** @type {Record<string, Part>} */
 const PARTS = {
-  tests: { share: 0, steps: () => ['tools/install-kafka-clients.mjs', `test.mjs deep --shard=${values.shard}`] },
-  toolchains: { share: 0, steps: () => ['test-install.mjs', 'test.mjs toolchains scripts/test/toolchains.test.ts'] },
-  smoke: { share: 0, steps: () => ['node', 'wine', 'bun', 'macos-stand-in'].map((name) => `smoke.mjs --on ${name}`) },
+  tests: { steps: () => [...testFolders()].map((folder) => `test-slice.mjs ${folder}`) },
+  toolchains: {
+    usesSources: true,
+    steps: () => ['test-install.mjs', 'test.mjs toolchains scripts/test/toolchains.test.ts'],
+  },
+  smoke: {
+    usesSources: true,
+    steps: () => ['node', 'wine', 'bun', 'macos-stand-in'].map((name) => `smoke.mjs --on ${name}`),
+  },
+  kafka: {
+    steps: () =>
+      ['franz-go', 'transactions'].flatMap((name) => [0, 3].map((nodes) => `tools/kafka-${name}.mjs --nodes ${nodes}`)),
+  },
+  soak: { steps: () => ['', ' --shared', ' --cluster'].map((how) => `soak.mjs --minutes ${SOAK_MINUTES}${how}`) },
   seeds: { share: 5, steps: (minutes) => [`torture.mjs --minutes ${minutes}`] },
   // These counts take about a minute on two cores.
   faults: {
@@ -38,36 +58,61 @@ const PARTS = {
   },
   // Its least work takes about 40 minutes on two cores.
   power: { share: 2, steps: (minutes) => ['power.mjs --sabotage', `power.mjs --minutes ${minutes}`] },
-  mutants: { share: 2, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
+  mutants: { share: 2, usesSources: true, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
 
 const { values } = readOptions('Runs the slow tests, and searches for bugs with fresh seeds, faults and mutants.', {
   minutes: { type: 'number', default: '60', help: 'time that seeds, faults, chaos, judge, power and mutants share' },
   only: { type: 'string', default: Object.keys(PARTS).join(), help: 'parts to run, separated by commas' },
-  shard: { type: 'string', default: '1/1', help: "I/N splits the part 'tests' into N, and runs the Ith" },
+  release: {
+    type: 'boolean',
+    help: `skip the steps that this product has passed, and record the others in ${RESULTS_FILE}`,
+  },
+  list: { type: 'boolean', help: 'only print the steps' },
 })
 const parts = values.only.split(',').map((name) => {
   if (!Object.hasOwn(PARTS, name)) refuse(`Unknown part '${name}'; choose from ${Object.keys(PARTS).join(', ')}`)
   return PARTS[name]
 })
-const [, shard, shards] = /^([1-9]\d*)\/(\d+)$/.exec(values.shard) ?? []
-if (!(Number(shard) <= Number(shards))) refuse(`--shard must be I/N, with I from 1 to N; got '${values.shard}'`)
 if (Number(values.minutes) === 0) refuse('--minutes must be at least 1')
 if (process.platform !== 'linux') refuse("The deep tier needs Linux. 'npm test' and 'npm run smoke' run anywhere")
 await prepare()
 
-const shares = parts.reduce((sum, { share }) => sum + share, 0)
+/** @param {string} step */
+async function run(step) {
+  const command = `node scripts/${step}`
+  process.stdout.write(`== ${command}\n`)
+  const [script, ...words] = step.split(' ')
+  const startMs = performance.now()
+  const passed = (await runNode(join(root, 'scripts', script), words)) === 0
+  const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
+  return { passed, report: [`${passed ? 'passed' : 'FAILED'} ${minutes.padStart(6)} min  ${command}`] }
+}
+
+/** A result counts for any seed, but only for the same amount of work. @param {string} step */
+const nameOf = (step) => step.replace(` --seed ${seed}`, '')
+
+/** @param {string} step @param {Part} part */
+async function runAndRecord(step, part) {
+  // The sources may have changed during the last step.
+  await prepare()
+  return recordResult(root, nameOf(step), () => run(step), part)
+}
+
+// A release may run the parts one by one, and each must then do the same work.
+const shares = sum((values.release ? Object.values(PARTS) : parts).map(({ share = 0 }) => share))
+const held = values.release ? await resultsOf(root) : undefined
 const lines = []
-for (const { share, steps } of parts) {
-  for (const step of steps(Math.max(1, Math.round((Number(values.minutes) * share) / shares)))) {
-    const command = `node scripts/${step}`
-    process.stdout.write(`== ${command}\n`)
-    const [script, ...words] = step.split(' ')
-    const startMs = performance.now()
-    const status = await runNode(join(root, 'scripts', script), words)
-    const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
-    lines.push(`${status === 0 ? 'passed' : 'FAILED'} ${minutes.padStart(6)} min  ${command}\n`)
-    if (status !== 0) process.exitCode = 1
+for (const part of parts) {
+  for (const step of part.steps(Math.max(1, Math.round((Number(values.minutes) * (part.share ?? 0)) / shares)))) {
+    const earlier = held?.get(nameOf(step))
+    if (earlier?.passed) lines.push(`${earlier.report}  (recorded on ${earlier.at.slice(0, 10)})`)
+    else if (values.list) lines.push(`${'to run'.padEnd(19)}node scripts/${step}`)
+    else {
+      const { passed, report } = await (values.release ? runAndRecord(step, part) : run(step))
+      lines.push(String(report))
+      if (!passed) process.exitCode = 1
+    }
   }
 }
-process.stdout.write(`\n${lines.join('')}`)
+process.stdout.write(`\n${lines.join('\n')}\n`)

@@ -19,10 +19,11 @@ jobs:
       matrix:
         # Together, these jobs run every part that scripts/test-deep.mjs lists.
         include:
-          - { name: tests-1, options: "--only tests --shard 1/2" }
-          - { name: tests-2, options: "--only tests --shard 2/2" }
+          - { name: tests, options: "--only tests" }
           - { name: toolchains, options: "--only toolchains" }
           - { name: smoke, options: "--only smoke" }
+          - { name: kafka, options: "--only kafka" }
+          - { name: soak, options: "--only soak" }
           - { name: seeds, options: "--only seeds --minutes 60" }
           - { name: faults, options: "--only faults,chaos,judge --minutes 30" }
           - { name: power, options: "--only power --minutes 30", isRoot: true }

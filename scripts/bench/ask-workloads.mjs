@@ -1,21 +1,15 @@
-// One process of bench-asks.mjs: `node ask-workloads.mjs BUILD DIRECTORY [NODES]`. It runs entities, and replies to each workload with its rate.
-// It is also the entities' module.
+// One build's asks across processes, for bench-asks.mjs and bench-release.mjs: `node ask-workloads.mjs BUILD DIRECTORY [NODES]`.
+// Each process runs its share of the entities. This is also the entities' module.
 
-import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import { isMainThread } from 'node:worker_threads'
-import { awaited, rateOf } from './workload-parts.mjs'
+import { awaited, fill, importBuild, rateOfSubscription, serve } from './workload-parts.mjs'
 
 const KEYS = 100
 const SUBSCRIBED = 10_000
 
 const [build, directory, nodes] = process.argv.slice(2)
 if (isMainThread) process.env['ASKS_BUILD'] = build
-/** @type {typeof import('../../dist/index.js')} */
-const { Cluster, Walrus, defineJournaledActor } = await import(
-  pathToFileURL(join(String(process.env['ASKS_BUILD']), 'dist/index.js')).href
-)
+const { Cluster, Walrus, defineJournaledActor } = await importBuild(String(process.env['ASKS_BUILD']))
 
 /** @type {import('../../dist/index.js').JournaledOptions<{ add(): Promise<number>, total(): number, onRecords(): Promise<void> }, number, number, undefined>} */
 const counter = {
@@ -29,8 +23,17 @@ const counter = {
 }
 export default defineJournaledActor(counter)
 
-async function serve() {
-  const walrus = await (nodes ? Cluster.connect(nodes.split(',')) : Walrus.open(directory, { shared: true }))
+/** Returns undefined in a release that has no client of a cluster, or no shared logs. */
+async function open() {
+  if (nodes) return Cluster?.connect(nodes.split(','))
+  return Walrus.open(directory, { shared: true }).catch((error) => {
+    if (error.code !== 'INVALID_ARGUMENT') throw error
+  })
+}
+
+async function openWorkloads() {
+  const walrus = await open()
+  if (!walrus) return {}
   /** @type {import('../../dist/index.js').Entities<{ add(): Promise<number>, total(): number }>} */
   const counters = await walrus.entities(new URL(import.meta.url), { topic: 'counters', threads: 1 })
   const producer = (await walrus.topic('plain')).producer()
@@ -49,27 +52,19 @@ async function serve() {
         .ask.with({ id: `${process.pid} ${ids++}` })
         .add(),
   }
-  async function subscribe() {
-    const feeder = payments.producer()
-    for (let n = 0; n < SUBSCRIBED; n++) while (!feeder.send(n, { key: `k${n % KEYS}` })) await feeder.ready()
-    await feeder.close()
-    const subscription = await walrus.subscribe(payments, counters, { group: 'counters' })
-    const rate = await rateOf(async () => {
-      while (subscription.stats().handled < SUBSCRIBED) await pause(5)
-      return SUBSCRIBED
-    })
-    await subscription.stop()
-    return rate
-  }
-  process.on('message', async (message) => {
-    const [name, callers, ms] = /** @type {[string, number, number]} */ (message)
+  /** @type {import('./workload-parts.mjs').Workloads} */
+  const workloads = {}
+  for (const callers of [KEYS, 1])
     // Many callers have a key each. A single one takes the keys in turn.
-    const call = (/** @type {number} */ caller) => calls[name](`k${callers === KEYS ? caller : turn++ % KEYS}`)
-    process.send?.(await (name === 'subscription' ? subscribe() : rateOf(awaited(callers, call, ms))))
-  })
-  process.on('disconnect', () => process.exit(0))
-  process.send?.('open')
+    for (const [name, call] of Object.entries(calls))
+      workloads[`${name}-${callers}`] = async () =>
+        awaited(callers, (caller) => call(`k${callers === KEYS ? caller : turn++ % KEYS}`))
+  workloads['subscription'] = async () => async () => {
+    await fill(payments, SUBSCRIBED, KEYS)
+    return rateOfSubscription(await walrus.subscribe(payments, counters, { group: 'counters' }), SUBSCRIBED)
+  }
+  return workloads
 }
 
 // The entities' threads wait for this module, so it must not wait for them.
-if (isMainThread) void serve()
+if (isMainThread) void openWorkloads().then(serve)

@@ -1,95 +1,47 @@
-// Measures what an ask to an entity in another process costs, in this build and in an earlier one: `npm run bench asks`.
+// Measures what an ask to an entity in another process costs, compared with an awaited append: `npm run bench asks`.
 
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { readOptions } from '../options.mjs'
+import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { buildEarlier, LAST_RELEASE } from './earlier-build.mjs'
-import { Ratios } from './release-ratios.mjs'
-import { startNodes } from './workload-parts.mjs'
+import { Subject } from './subjects.mjs'
 
 const RUN_MS = 500
 /** A dozen threads compile their own copy of the code. Until they have, an ask costs several times as much. */
 const WARM_UP_MS = 2500
-/** Each is a name and its callers. An ask's share refers to the append above it. @type {[string, number][]} */
-const WORKLOADS = [
-  ...[100, 1].flatMap((callers) =>
-    ['append', 'write', 'read', 'id'].map((name) => /** @type {[string, number]} */ ([name, callers])),
-  ),
-  ['subscription', 1],
-]
 
 const { values } = readOptions(
-  "Two processes run the entities, and the second asks them, on a shared log and on three nodes. Prints each rate against the earlier build's, and against this build's awaited appends.",
-  {
-    rounds: { type: 'number', default: '7', help: 'number of runs per build and workload' },
-    earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit to compare with' },
-    place: { type: 'string', default: 'shared,cluster', help: 'where the workloads run' },
-  },
+  "Two processes run the entities, and the second asks them, on a shared log and on three nodes. Prints each rate, and its share of as many callers' awaited appends. bench:release compares asks with a release's.",
+  { rounds: { type: 'number', default: '7', help: 'number of runs per workload' } },
 )
+if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
-const builds = [root, buildEarlier(values.earlier)]
-// Each child has a listener.
-process.setMaxListeners(0)
-const scratch = mkdtempSync(join(tmpdir(), 'walrus-asks-'))
-process.on('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 20 }))
-
-/** @param {string} place @param {string} build */
-async function start(place, build) {
-  const directory = mkdtempSync(join(scratch, place))
-  const ports = place === 'cluster' ? await startNodes(join(build, 'dist/command/main.js'), directory) : []
-  const nodes = ports.map((port) => `127.0.0.1:${port}`).join()
-  const processes = []
-  while (processes.length < 2) {
-    const child = fork(new URL('./ask-workloads.mjs', import.meta.url), [build, directory, nodes])
-    child.on('exit', (code) => code === 0 || process.exit(1))
-    process.prependListener('exit', () => child.kill('SIGKILL'))
-    await once(child, 'message')
-    processes.push(child)
-  }
-  return processes
-}
-
-/** @param {import('node:child_process').ChildProcess[]} processes @param {[string, number]} workload @param {number} ms */
-async function run([, asker], workload, ms) {
-  asker.send([...workload, ms])
-  return /** @type {number} */ ((await once(asker, 'message'))[0])
-}
 
 /** @param {string[]} cells */
-const print = (cells) =>
+const print = (...cells) =>
   process.stdout.write(
     `${cells
-      .map((cell) => cell.padEnd(24))
+      .map((cell) => cell.padEnd(28))
       .join('')
       .trimEnd()}\n`,
   )
 
-print(['', 'per second', `of ${values.earlier}`, 'share of appends'])
-for (const place of values.place.split(',')) {
-  const subjects = await Promise.all(builds.map((build) => start(place, build)))
-  for (const workload of WORKLOADS) await Promise.all(subjects.map((subject) => run(subject, workload, WARM_UP_MS)))
-  /** By workload, build and round. @type {number[][][]} */
-  const rates = WORKLOADS.map(() => [[], []])
-  for (let round = 0; round < Number(values.rounds); round++)
-    for (const [at, workload] of WORKLOADS.entries())
-      for (const build of [round % 2, 1 - (round % 2)])
-        rates[at][build].push(await run(subjects[build], workload, RUN_MS))
-  let appends = rates[0][0]
-  for (const [at, [name, callers]] of WORKLOADS.entries()) {
-    const [own, earlier] = rates[at]
-    if (name === 'append') appends = own
-    const pairs = [[own, earlier], ...(name === 'append' || name === 'subscription' ? [] : [[own, appends]])]
-    const median = own.toSorted((left, right) => left - right)[own.length >> 1]
-    print([
-      `${place} ${name}-${callers}`,
-      (1000 * median).toFixed(0),
-      ...pairs.flatMap((pair) => new Ratios().add(pair).cells),
-    ])
-  }
-  for (const child of subjects.flat()) child.disconnect()
+/** The median and the range. @param {number[]} numbers @param {number} digits */
+function summaryOf(numbers, digits) {
+  const sorted = numbers.toSorted((left, right) => left - right).map((number) => number.toFixed(digits))
+  return `${sorted[sorted.length >> 1]} (${sorted[0]}..${sorted.at(-1)})`
 }
-process.exit(0)
+
+print('', 'per second', 'share of appends')
+for (const place of /** @type {const} */ (['shared-asks', 'cluster-asks'])) {
+  const subject = await Subject.start(root, place)
+  for (const name of subject.workloads) await subject.measure(name, WARM_UP_MS)
+  const rates = new Map(subject.workloads.map((name) => [name, /** @type {number[]} */ ([])]))
+  for (let round = 0; round < Number(values.rounds); round++)
+    for (const [name, ofRounds] of rates) ofRounds.push(1000 * (await subject.measure(name, RUN_MS)))
+  await subject.stop()
+  for (const [name, ofRounds] of rates) {
+    const [call, callers] = name.split('-')
+    const appends = call === 'append' ? undefined : rates.get(`append-${callers}`)
+    const shares = appends?.map((rate, round) => ofRounds[round] / rate)
+    print(`${place}/${name}`, summaryOf(ofRounds, 0), shares ? summaryOf(shares, 2) : '')
+  }
+}

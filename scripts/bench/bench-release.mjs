@@ -1,96 +1,142 @@
-// Compares this build's speed with that of every release, in interleaved rounds: `npm run bench:release`.
+// The speed gate: compares this build's throughput with the last release's, in pairs of new processes. `npm run bench:release`.
+// speed-verdict.mjs has the rule.
 
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { buildEarlier, RELEASES } from './earlier-build.mjs'
-import { RATIO_MIN, Ratios } from './release-ratios.mjs'
+import { RESULTS_FILE, recordResult, resultsOf } from '../release/results.mjs'
+import { buildEarlier, LAST_RELEASE } from './earlier-build.mjs'
+import { intervalOf, isTooSlow, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
+import { Subject } from './subjects.mjs'
 
-const PLACES = ['host', 'cluster']
-const WARM_UP_ROUNDS = 2
-/** The total number of process sets used to measure a workload that seems slow. Identical processes can differ in speed by a third. */
-const SETS_IF_SLOW = 3
+/** @typedef {keyof typeof import('./subjects.mjs').PLACES} Place */
+
+const LOG = 'append-1 append-16 append-100 send read each ask subscription job-1 job-100 backlog'.split(' ')
+const ASKS = 'write-100 read-100 id-100 write-1'.split(' ')
+/** @type {[Place, string[]][]} */
+const WORKLOADS = [
+  ['host', LOG],
+  ['cluster', [...LOG, 'put-16']],
+  ['shared-asks', ASKS],
+  ['cluster-asks', ASKS],
+]
+
+const MINUTES_MAX = 25
+/** The pairs end this much earlier, so that only a hang reaches the limit. */
+const SPARE_MS = 45_000
+const WARM_UP_MS = 1200
+const MEASURED_MS = 1600
+/** Short turns let both builds see the same load from the rest of the machine. */
+const TURN_MS = 100
 
 const { values, positionals } = readOptions(
-  `Compares this build's throughput with each release's, on one host and on three nodes. Prints the median and the range of the per-round ratios. Exits with 1 if a median is below ${RATIO_MIN}.`,
+  `Compares this build's throughput with the last release's, in at most ${MINUTES_MAX} minutes. Exits with 1 if a workload's upper 99 % bound is below ${RATIO_MIN}.
+The verdict is recorded in ${RESULTS_FILE}, and stands until the measured code changes. With any argument, the run gates nothing.`,
   {
-    rounds: { type: 'number', default: '9', help: 'number of runs per build and workload' },
-    earlier: {
-      type: 'string',
-      help: 'versions or commits to compare with instead of all releases, separated by commas',
-    },
-    place: { type: 'string', default: PLACES.join(), help: 'where the workloads run' },
+    earlier: { type: 'string', help: 'a version, commit or built directory to compare with instead' },
+    pairs: { type: 'number', help: 'measure each workload in exactly this many pairs, without a time limit' },
   },
-  'workload names (default: all)',
+  'workloads or places, such as each, cluster or host/send (default: all)',
 )
-const places = values.place.split(',')
-if (places.some((place) => !PLACES.includes(place)))
-  refuse(`--place must be ${PLACES.join(', ')} or both; got '${values.place}'`)
-if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
+/** @param {string} place @param {string} name */
+const namesOf = (place, name) => [place, name, `${place}/${name}`]
+const known = WORKLOADS.flatMap(([place, names]) => names.flatMap((name) => namesOf(place, name)))
+for (const word of positionals)
+  if (!known.includes(word))
+    refuse(
+      `Unknown workload ${word}; choose from ${[...new Set(known)].filter((name) => !name.includes('/')).join(', ')}`,
+    )
+if (Number(values.pairs) < PAIRS_MIN) refuse(`--pairs must be at least ${PAIRS_MIN}`)
+const isGate = positionals.length === 0 && values.earlier === undefined && values.pairs === undefined
+const earlier = values.earlier ?? LAST_RELEASE
+
+/** @param {string} reason @returns {never} */
+const giveUp = (reason) => refuse(`No verdict: ${reason}`)
+
+/** Repeats a step until the time is up. @param {number} ms @param {() => Promise<unknown>} step */
+async function repeatFor(ms, step) {
+  for (const endMs = performance.now() + ms; performance.now() < endMs; ) await step()
+}
+
+/** The ratio of the first subject's rate to the second's. @param {Subject[]} subjects @param {string} name */
+async function ratioOf(subjects, name) {
+  const runBoth = (/** @type {number} */ ms) => Promise.all(subjects.map((subject) => subject.measure(name, ms)))
+  // The first run includes the workload's set-up.
+  await runBoth(TURN_MS)
+  await repeatFor(WARM_UP_MS, () => runBoth(WARM_UP_MS / 4))
+  const sums = [0, 0]
+  await repeatFor(MEASURED_MS, async () => {
+    // This order cancels a steady drift.
+    for (const at of [0, 1, 1, 0]) sums[at] += await subjects[at].measure(name, TURN_MS)
+  })
+  return sums[0] / sums[1]
+}
+
+/** @param {string[]} builds this one and the earlier one @param {Place} place @param {string[]} names @param {boolean} isSwapped */
+async function measurePair(builds, place, names, isSwapped) {
+  const ordered = isSwapped ? builds.toReversed() : builds
+  const subjects = await Promise.all(ordered.map((build) => Subject.start(build, place)))
+  /** @type {Map<string, number>} */
+  const ratios = new Map()
+  for (const name of names.filter((name) => subjects[isSwapped ? 0 : 1].workloads.includes(name)))
+    ratios.set(name, (await ratioOf(subjects, name)) ** (isSwapped ? -1 : 1))
+  await Promise.all(subjects.map((subject) => subject.stop()))
+  return ratios
+}
+
+/** @param {string} place @param {string} name @param {number[]} ratios */
+function lineOf(place, name, ratios) {
+  const [ratio, lower, upper] = Object.values(intervalOf(ratios)).map((value) => value.toFixed(3))
+  const mark = isTooSlow(ratios) ? '  too slow' : ''
+  return `${`${place}/${name}`.padEnd(24)}${ratio}  ${lower} to ${upper}${String(ratios.length).padStart(7)}${mark}`
+}
+
+async function compare() {
+  const directory = resolve(process.env['INIT_CWD'] ?? '.', earlier)
+  const builds = [root, values.earlier !== undefined && existsSync(directory) ? directory : buildEarlier(earlier)]
+  const limitMs = values.pairs === undefined ? MINUTES_MAX * 60_000 : Number.MAX_SAFE_INTEGER
+  if (values.pairs === undefined)
+    setTimeout(giveUp, limitMs - performance.now(), `a workload still ran after ${MINUTES_MAX} minutes`).unref()
+  const isChosen = (/** @type {string[]} */ names) =>
+    positionals.length === 0 || names.some((name) => positionals.includes(name))
+  /** @type {Record<string, number>} */
+  const pairs = {}
+  const rows = await measureRatios(
+    new Map(WORKLOADS.map(([place, names]) => [place, names.filter((name) => isChosen(namesOf(place, name)))])),
+    (place, names) => {
+      pairs[place] = (pairs[place] ?? 0) + 1
+      process.stderr.write(`${place}, pair ${pairs[place]}: ${names.join(' ')}\n`)
+      return measurePair(builds, place, names, pairs[place] % 2 === 0)
+    },
+    {
+      leftMs: () => limitMs - SPARE_MS - performance.now(),
+      needs: values.pairs === undefined ? undefined : (ratios) => ratios.length < Number(values.pairs),
+    },
+  )
+  if (rows.length === 0) giveUp(`${earlier} has none of these workloads`)
+  if (rows.some(({ ratios }) => ratios.length < PAIRS_MIN))
+    giveUp(`${PAIRS_MIN} pairs take more than ${MINUTES_MAX} minutes here; use a quiet machine`)
+  const slow = rows.filter(({ ratios }) => isTooSlow(ratios)).map(({ place, name }) => `${place}/${name}`)
+  const minutes = (performance.now() / 60_000).toFixed(1)
+  const report = [
+    `${'workload'.padEnd(24)}ratio  99 % bounds     pairs`,
+    ...rows.map(({ place, name, ratios }) => lineOf(place, name, ratios)),
+    `${slow.length === 0 ? 'Passed: no workload' : `Failed: ${slow.join(', ')}`} proved slower than ${earlier}. It took ${minutes} minutes.`,
+  ]
+  return { passed: slow.length === 0, report }
+}
+
+/** @returns {Promise<import('../release/results.mjs').Outcome>} */
+async function verdict() {
+  const name = `bench:release against ${LAST_RELEASE}`
+  const recorded = (await resultsOf(root)).get(name)
+  if (recorded === undefined) return recordResult(root, name, compare)
+  const note = `This verdict is from ${recorded.at.slice(0, 10)}, and stands until the measured code changes.`
+  return { passed: recorded.passed, report: [...recorded.report, note] }
+}
+
 await prepare()
-const earlier = values.earlier?.split(',') ?? Object.keys(RELEASES)
-const builds = [root, ...earlier.map(buildEarlier)]
-
-/** @param {import('node:child_process').ChildProcess} driver */
-const answerOf = async (driver) => (await once(driver, 'message'))[0]
-
-/**
- * Starts a process for each build, and yields each selected workload's name with its per-round rates, by build.
- *
- * @param {string} place
- * @param {string[]} wanted empty for all
- * @returns {AsyncGenerator<[string, number[][]]>}
- */
-async function* measure(place, wanted) {
-  const drivers = builds.map((build) => fork(new URL('./release-workloads.mjs', import.meta.url), [build, place]))
-  for (const driver of drivers) driver.on('exit', (code) => code === 0 || process.exit(1))
-  /** @type {string[][]} */
-  const offered = await Promise.all(drivers.map(answerOf))
-  for (const name of offered[0].filter((name) => wanted.length === 0 || wanted.includes(name))) {
-    const order = [...drivers.keys()].filter((index) => offered[index].includes(name))
-    /** @type {number[][]} */
-    const rates = drivers.map(() => [])
-    for (let round = -WARM_UP_ROUNDS; round < Number(values.rounds); round++) {
-      order.push(...order.splice(0, 1))
-      for (const index of order) {
-        drivers[index].send(name)
-        const rate = await answerOf(drivers[index])
-        if (round >= 0) rates[index].push(rate)
-      }
-    }
-    yield [name, rates]
-  }
-  for (const driver of drivers) driver.disconnect()
-  await Promise.all(drivers.map((driver) => once(driver, 'exit')))
-}
-
-/** @param {string} place @param {string} name @param {string[]} cells */
-function print(place, name, cells) {
-  const line = `${place.padEnd(9)}${name.padEnd(14)}${cells.map((cell) => cell.padEnd(20)).join('')}`
-  process.stdout.write(`${line.trimEnd()}\n`)
-}
-
-const headings = earlier.map((name) => (Object.hasOwn(RELEASES, name) ? name : name.slice(0, 7)))
-print('', '', headings)
-const unmeasured = new Set(positionals)
-for (const place of places) {
-  /** @type {Map<string, Ratios>} */
-  const slow = new Map()
-  for await (const [name, rates] of measure(place, positionals)) {
-    const ratios = new Ratios().add(rates)
-    unmeasured.delete(name)
-    print(place, name, ratios.cells)
-    if (ratios.isSlow) slow.set(name, ratios)
-  }
-  if (slow.size === 0) continue
-  process.stdout.write(`After ${SETS_IF_SLOW - 1} more sets of processes:\n`)
-  for (let set = 1; set < SETS_IF_SLOW; set++)
-    for await (const [name, rates] of measure(place, [...slow.keys()])) slow.get(name)?.add(rates)
-  for (const [name, ratios] of slow) {
-    print(place, name, [...ratios.cells, ratios.isSlow ? 'too slow' : ''])
-    if (ratios.isSlow) process.exitCode = 1
-  }
-}
-if (unmeasured.size > 0)
-  refuse(`Unknown workload ${[...unmeasured].join(' or ')}; scripts/bench/release-workloads.mjs lists them`)
+const { passed, report } = await (isGate ? verdict() : compare())
+process.stdout.write(`${[...report, isGate ? `Commit ${RESULTS_FILE}.` : 'This run gates nothing.'].join('\n')}\n`)
+if (isGate && !passed) process.exitCode = 1

@@ -1,85 +1,81 @@
-// Runs one build's workloads for bench-release.mjs. It sends the workload names, and then replies to each name with a measured rate.
+// One build's workloads on a host or a cluster, for bench-release.mjs: `node release-workloads.mjs BUILD DIRECTORY [NODES]`.
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
-import { readJson } from '../prepare.mjs'
-import { awaited, rateOf, startNodes } from './workload-parts.mjs'
+import { awaited, fill, importBuild, rateOf, rateOfSubscription, serve } from './workload-parts.mjs'
 
-const [build, place] = process.argv.slice(2)
-// The first release had no top-level package and no cluster.
-const { main = 'packages/actors/dist/index.js', bin } = readJson(join(build, 'package.json'))
-/** @type {typeof import('../../dist/index.js')} */
-const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(join(build, main)).href)
+const [build, directory, nodeList] = process.argv.slice(2)
+const nodes = nodeList ? nodeList.split(',') : []
+const { Cluster, Walrus, defineJournaledActor } = await importBuild(build)
 
 const VALUE = new Uint8Array(727)
 const KEYS = 2000
-/** The record count for fixed-size workloads, chosen so that they take about a second, as the others do. */
-const RECORDS = place === 'host' ? 300_000 : 100_000
+/** The record count for fixed-size workloads. */
+const RECORDS = nodes.length === 0 ? 300_000 : 100_000
 const SUBSCRIBED = RECORDS / 10
 const BACKLOG = RECORDS / 10
 
-const directory = mkdtempSync(join(tmpdir(), 'walrus-release-'))
-process.on('disconnect', () => process.exit(0))
-process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
-
 /** @typedef {Pick<import('../../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe' | 'queue'>} Log */
-/** @type {Record<string, () => Promise<number>>} */
+/** @type {import('./workload-parts.mjs').Workloads} */
 const workloads = {}
 let names = 0
 
-/** @param {Log} walrus @param {string} name @param {number} records @param {number} partitions */
-async function filledTopic(walrus, name, records, partitions) {
-  const topic = await walrus.topic(name, { codec: 'json', partitions })
-  const producer = topic.producer()
-  for (let n = 0; n < records; n++) while (!producer.send(n, { key: `k${n % KEYS}` })) await producer.ready()
-  await producer.close()
-  return topic
-}
+/** @param {Log} walrus @param {number} records @param {number} partitions */
+const filledTopic = async (walrus, records, partitions) =>
+  fill(await walrus.topic(`source-${names++}`, { codec: 'json', partitions }), records, KEYS)
 
 /** @param {Log} walrus */
-async function addLogWorkloads(walrus) {
-  const sink = await walrus.topic('sink', { retention: { bytes: 2e8 }, segmentBytes: 64 << 20 })
-  const producers = Array.from({ length: 100 }, () => sink.producer())
-  const source = await filledTopic(walrus, 'source', RECORDS, 2)
-  const append = (/** @type {number} */ client) => producers[client].append(VALUE)
-  for (const clients of [1, 16, 100]) workloads[`append-${clients}`] = () => rateOf(awaited(clients, append))
-  workloads['send'] = () =>
-    rateOf(async () => {
-      for (let n = 0; n < RECORDS; n++) while (!producers[0].send(VALUE)) await producers[0].ready()
-      await producers[0].flush()
-      return RECORDS
-    })
-  workloads['read'] = () =>
-    rateOf(async () => {
-      let records = 0
-      for (let pass = 0; pass < 4; pass++)
-        for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
-      return records
-    })
+function addLogWorkloads(walrus) {
+  const openSink = () => walrus.topic('sink', { retention: { bytes: 2e8 }, segmentBytes: 64 << 20 })
+  for (const clients of [1, 16, 100])
+    workloads[`append-${clients}`] = async () => {
+      const sink = await openSink()
+      const producers = Array.from({ length: clients }, () => sink.producer())
+      return awaited(clients, (client) => producers[client].append(VALUE))
+    }
+  workloads['send'] = async () => {
+    const producer = (await openSink()).producer()
+    return () =>
+      rateOf(async () => {
+        for (let n = 0; n < RECORDS; n++) while (!producer.send(VALUE)) await producer.ready()
+        await producer.flush()
+        return RECORDS
+      })
+  }
+  workloads['read'] = async () => {
+    const source = await filledTopic(walrus, RECORDS, 2)
+    return () =>
+      rateOf(async () => {
+        let records = 0
+        for (let pass = 0; pass < 4; pass++)
+          for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
+        return records
+      })
+  }
   // Skip releases without entities. They also lack `each`, which was added at the same time.
   if (!('entities' in walrus)) return
-  workloads['each'] = () =>
-    rateOf(async () => {
-      const consumer = source.consumer(`group-${names++}`, { follow: false, checkpoint: { every: 10_000 } })
-      await consumer.each(() => {}, { parallel: 32 })
-      return RECORDS
-    })
-  await addEntityWorkloads(walrus)
-  if ('queue' in walrus) await addQueueWorkloads(walrus)
+  workloads['each'] = async () => {
+    const source = await filledTopic(walrus, RECORDS, 2)
+    return () =>
+      rateOf(async () => {
+        const consumer = source.consumer(`group-${names++}`, { follow: false, checkpoint: { every: 10_000 } })
+        await consumer.each(() => {}, { parallel: 32 })
+        return RECORDS
+      })
+  }
+  addEntityWorkloads(walrus)
+  if ('queue' in walrus) addQueueWorkloads(walrus)
 }
 
 /** @param {Log} walrus */
-async function addQueueWorkloads(walrus) {
-  const echoes = await walrus.queue('echoes')
-  echoes.work((input) => input, { parallel: 100 })
-  const echo = async (/** @type {number} */ client) => echoes.result((await echoes.add(client)).id)
-  for (const clients of [1, 100]) workloads[`job-${clients}`] = () => rateOf(awaited(clients, echo))
-  workloads['backlog'] = async () => {
+function addQueueWorkloads(walrus) {
+  for (const clients of [1, 100])
+    workloads[`job-${clients}`] = async () => {
+      const echoes = await walrus.queue(`echoes-${clients}`)
+      echoes.work((input) => input, { parallel: 100 })
+      return awaited(clients, async (client) => echoes.result((await echoes.add(client)).id))
+    }
+  workloads['backlog'] = async () => async () => {
     const backlog = await walrus.queue(`backlog-${names++}`)
     const jobs = Array.from({ length: 1000 }, (_, input) => ({ input }))
     for (let added = 0; added < BACKLOG; added += jobs.length) await backlog.addAll(jobs)
@@ -94,8 +90,7 @@ async function addQueueWorkloads(walrus) {
 }
 
 /** @param {Log} walrus */
-async function addEntityWorkloads(walrus) {
-  const payments = await filledTopic(walrus, 'payments', SUBSCRIBED, 1)
+function addEntityWorkloads(walrus) {
   /** @type {import('../../dist/index.js').JournaledOptions<{ add(): Promise<number>, onRecords(): Promise<void> }, number, number, undefined>} */
   const counter = {
     initial: 0,
@@ -104,34 +99,32 @@ async function addEntityWorkloads(walrus) {
   }
   const openCounters = () =>
     walrus.entities(defineJournaledActor(counter), { topic: `counters-${names++}`, partitions: 1 })
-  const counters = await openCounters()
-  workloads['ask'] = () =>
-    rateOf(
-      awaited(1000, (_, calls) =>
-        counters
-          .get(`k${calls % KEYS}`)
-          .ask.with({ timeout: 60_000 })
-          .add(),
-      ),
+  workloads['ask'] = async () => {
+    const counters = await openCounters()
+    return awaited(1000, (_, calls) =>
+      counters
+        .get(`k${calls % KEYS}`)
+        .ask.with({ timeout: 60_000 })
+        .add(),
     )
+  }
   workloads['subscription'] = async () => {
-    const subscribers = await openCounters()
-    const subscription = await walrus.subscribe(payments, subscribers, { group: `group-${names++}` })
-    const rate = await rateOf(async () => {
-      while (subscription.stats().handled < SUBSCRIBED) await pause(5)
-      return SUBSCRIBED
-    })
-    await subscription.stop()
-    await subscribers.close()
-    return rate
+    const payments = await filledTopic(walrus, SUBSCRIBED, 1)
+    return async () => {
+      const subscribers = await openCounters()
+      const subscription = await walrus.subscribe(payments, subscribers, { group: `group-${names++}` })
+      const rate = await rateOfSubscription(subscription, SUBSCRIBED)
+      await subscribers.close()
+      return rate
+    }
   }
 }
 
-/** @param {number[]} ports */
-async function addTextWorkload(ports) {
-  const sockets = Array.from({ length: 16 }, (_, n) =>
-    connect({ host: '127.0.0.1', port: ports[n % 3], noDelay: true }),
-  )
+async function textWorkload() {
+  const sockets = Array.from({ length: 16 }, (_, n) => {
+    const [host, port] = nodes[n % nodes.length].split(':')
+    return connect({ host, port: Number(port), noDelay: true })
+  })
   /** @param {number} client @param {string} text */
   const request = async (client, text) => {
     const frame = Buffer.from(`size${text}`)
@@ -142,15 +135,12 @@ async function addTextWorkload(ports) {
   }
   await request(0, 'REGISTER text')
   const put = `PUT text ${'x'.repeat(VALUE.length)}`
-  workloads['put-16'] = () => rateOf(awaited(16, (client) => request(client, put)))
+  return awaited(16, (client) => request(client, put))
 }
 
-if (place === 'host') await addLogWorkloads(await Walrus.open(directory))
-else if (bin !== undefined) {
-  const ports = await startNodes(join(build, bin.walrus), directory)
-  if (Cluster !== undefined) await addLogWorkloads(await Cluster.connect(ports.map((port) => `127.0.0.1:${port}`)))
-  await addTextWorkload(ports)
+if (nodes.length === 0) addLogWorkloads(await Walrus.open(directory))
+else {
+  if (Cluster !== undefined) addLogWorkloads(await Cluster.connect(nodes))
+  workloads['put-16'] = textWorkload
 }
-
-process.on('message', async (name) => process.send?.(await workloads[String(name)]()))
-process.send?.(Object.keys(workloads))
+serve(workloads)

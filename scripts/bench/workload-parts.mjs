@@ -1,25 +1,36 @@
-// What the benchmarks that compare builds have in common.
+// What the programs that run one build's workloads have in common. subjects.mjs starts them.
 
-import { once } from 'node:events'
-import { launchNode, launchWalrus } from '../../test/support/launch-node.js'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import { readJson } from '../prepare.mjs'
 
 /**
- * Starts three nodes, which are killed when this process exits. Resolves to their client ports.
+ * A workload sets itself up, and returns a function that measures its rate. Those of a fixed size ignore `ms`.
  *
- * @param {string} command the path of a build's `walrus` command
- * @param {string} directory
+ * @typedef {(ms: number) => Promise<number>} Measure
+ * @typedef {Record<string, () => Promise<Measure>>} Workloads
  */
-export async function startNodes(command, directory) {
-  /** @type {import('../../test/support/launch-node.js').NodePorts[]} */
-  const ports = []
-  const options = { commandFile: command }
-  for (const id of [1, 2, 3]) {
-    const { child, ready } = launchNode({ id, dataDir: directory, joinPort: ports[0]?.raftPort }, [], options)
-    process.prependListener('exit', () => child.kill('SIGKILL'))
-    ports.push(await ready)
-  }
-  await once(launchWalrus(['cluster', 'wait', '--cluster', `127.0.0.1:${ports[0].clientPort}`], options), 'exit')
-  return ports.map(({ clientPort }) => clientPort)
+
+/** @param {string} build the root of a built tree @returns {Promise<typeof import('../../dist/index.js')>} */
+export function importBuild(build) {
+  // The first release had no top-level package.
+  const { main = 'packages/actors/dist/index.js' } = readJson(join(build, 'package.json'))
+  return import(pathToFileURL(join(build, main)).href)
+}
+
+/** Sends the workloads' names to the parent, and answers each `[name, ms]` with a rate. @param {Workloads} workloads */
+export function serve(workloads) {
+  /** @type {Record<string, Measure>} */
+  const measures = {}
+  process.on('message', async (message) => {
+    const [name, ms] = /** @type {[string, number]} */ (message)
+    measures[name] ??= await workloads[name]()
+    process.send?.(await measures[name](ms))
+  })
+  // The parent has ended without stopping this process.
+  process.on('disconnect', () => process.exit(1))
+  process.send?.(Object.keys(workloads))
 }
 
 /** Operations per millisecond. @param {() => Promise<number>} run resolves to the number of operations performed */
@@ -33,10 +44,10 @@ export async function rateOf(run) {
  *
  * @param {number} clients
  * @param {(client: number, calls: number) => Promise<unknown>} call
+ * @returns {Measure}
  */
-export const awaited =
-  (clients, call, ms = 1000) =>
-  async () => {
+export const awaited = (clients, call) => (ms) =>
+  rateOf(async () => {
     const endMs = performance.now() + ms
     let calls = 0
     const run = async (/** @type {number} */ client) => {
@@ -44,4 +55,22 @@ export const awaited =
     }
     await Promise.all(Array.from({ length: clients }, (_, client) => run(client)))
     return calls
-  }
+  })
+
+/** @param {import('../../dist/index.js').Topic<number>} topic @param {number} records @param {number} keys */
+export async function fill(topic, records, keys) {
+  const producer = topic.producer()
+  for (let n = 0; n < records; n++) while (!producer.send(n, { key: `k${n % keys}` })) await producer.ready()
+  await producer.close()
+  return topic
+}
+
+/** Waits until a subscription has handled this many records, stops it, and returns its rate. @param {import('../../dist/index.js').Subscription} subscription @param {number} records */
+export async function rateOfSubscription(subscription, records) {
+  const rate = await rateOf(async () => {
+    while (subscription.stats().handled < records) await pause(5)
+    return records
+  })
+  await subscription.stop()
+  return rate
+}

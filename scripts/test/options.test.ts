@@ -31,8 +31,8 @@ it('budgets.mjs rejects an unknown workload before it measures anything', () => 
 
 it('bench-release.mjs rejects options that would measure nothing', () => {
   const refusal = (stderr: string) => ({ status: 2, stdout: '', stderr })
-  expect(run('bench/bench-release.mjs', '--rounds', '0')).toEqual(refusal('--rounds must be at least 1\n'))
-  expect(run('bench/bench-release.mjs', '--place', 'hosts')).toEqual(
-    refusal("--place must be host, cluster or both; got 'hosts'\n"),
+  expect(run('bench/bench-release.mjs', '--pairs', '5')).toEqual(refusal('--pairs must be at least 6\n'))
+  expect(run('bench/bench-release.mjs', 'host/put-16')).toEqual(
+    refusal(expect.stringMatching(/^Unknown workload host\/put-16; choose from host, append-1, /)),
   )
 })
