@@ -1,4 +1,4 @@
-// Prints the per-operation cost of each hot path, and exits with 1 if any is over budget: `npm run bench budgets`.
+// Prints the cost of each hot path and of each start, and exits with 1 if any is over budget: `npm run bench budgets`.
 
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
@@ -6,8 +6,9 @@ import { buildEarlier } from './earlier-build.mjs'
 import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
 
 const names = Object.keys(BUDGETS)
+const nameWidth = 2 + names.reduce((width, { length }) => Math.max(width, length), 0)
 const { values, positionals } = readOptions(
-  'Counts what one operation costs, such as function calls, allocated bytes and promises, and compares that with the budgets.',
+  'Counts what one operation or start costs, such as function calls, messages, syncs and threads, and compares that with the budgets.',
   { earlier: { type: 'string', help: 'a version or commit to measure instead of this build' } },
   `workload names: ${names.join(', ')} (default: all)`,
 )
@@ -20,8 +21,10 @@ for (const name of positionals.length > 0 ? positionals : names) {
   const costs = await costsOf(build, name)
   const over = overBudget(name, costs)
   const cells = Object.entries(costs).map(([quantity, cost]) =>
-    `${quantity} ${+cost.toPrecision(3)}`.padEnd(quantity.length + 10),
+    `${quantity} ${cost >= 1000 ? Math.round(cost) : +cost.toPrecision(3)}`.padEnd(quantity.length + 10),
   )
-  process.stdout.write(`${name.padEnd(14)}${cells.join('').trimEnd()}\n${over.map((line) => `  ${line}\n`).join('')}`)
+  process.stdout.write(
+    `${name.padEnd(nameWidth)}${cells.join('').trimEnd()}\n${over.map((line) => `  ${line}\n`).join('')}`,
+  )
   if (over.length > 0) process.exitCode = 1
 }

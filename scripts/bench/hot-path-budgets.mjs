@@ -1,9 +1,14 @@
-// The per-operation budget of each hot path. Budgets are absolute, so a series of small regressions eventually exceeds them.
+// The budget of each hot path and of each start. Budgets are absolute, so a series of small regressions eventually exceeds them.
 // A change that exceeds a budget must either save the cost elsewhere, or show with `npm run bench:release` that it is no slower.
 
 import { execFile } from 'node:child_process'
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { startCosts } from './start-costs.mjs'
+import { countersEnv } from './thread-counters.mjs'
 
 /**
  * `calls`: calls to the package's functions. `bytes`: heap allocation by unoptimized code. `lookups`: Map and Set operations.
@@ -40,30 +45,84 @@ export const ONE_THREAD_BUDGETS = {
 }
 
 /**
- * One job in a shared log, from its append to its commit, in all threads of all processes. `socketMessages`: writes to sockets.
- * `threadMessages`: messages and wake-ups sent to other threads. `poolTasks`: tasks of the reader pool.
+ * One operation, in all threads of all processes. `socketMessages`: writes to sockets. `threadMessages`: messages and wake-ups sent to other
+ * threads. `poolTasks`: tasks of the reader pool. `calls`: calls to the package's functions in the applications' main threads.
  *
- * @type {Record<string, Record<'socketMessages' | 'threadMessages' | 'syncs' | 'poolTasks', number>>}
+ * A `job` lasts from its append to its commit, and a queue's has an id and a result. A `read` is an append that a waiting reader receives.
+ * An `ask` goes to an entity in another process, which stores an event. A `burst` is 200 appends or asks at once, or a read of
+ * 5,000 stored records, and its budget is for one of them. Timing decides how many batches it makes, so messages and syncs have none.
+ *
+ * @type {Record<string, Record<string, number>>}
  */
-export const SHARED_LOG_BUDGETS = {
+export const PROCESS_BUDGETS = {
   'shared-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
   'owner-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
   'queue-job': { socketMessages: 5, threadMessages: 10, syncs: 3, poolTasks: 0 },
+  'shared-ask': { socketMessages: 11, threadMessages: 6, syncs: 2, poolTasks: 0 },
+  'shared-ask-burst': { calls: 474 },
+  'cluster-append': { socketMessages: 6, threadMessages: 2, syncs: 3, poolTasks: 0 },
+  'cluster-read': { socketMessages: 8, threadMessages: 6, syncs: 3, poolTasks: 0 },
+  'cluster-append-burst': { calls: 71.5 },
+  'cluster-read-burst': { calls: 11.5 },
+  'cluster-ask': { socketMessages: 20, threadMessages: 12, syncs: 6, poolTasks: 0 },
+  'cluster-ask-burst': { calls: 471 },
+}
+
+/** These workloads share one run, and so one log. Asks come last, because the periodic work of entities would add to the others. */
+const SHARED_RUNS = [
+  ['shared-ask', 'shared-ask-burst'],
+  ['cluster-append', 'cluster-read', 'cluster-append-burst', 'cluster-read-burst', 'cluster-ask', 'cluster-ask-burst'],
+]
+
+/**
+ * A program of starts.mjs, until it has ended. `files` and `kilobytes`: the package's code, counted once for each thread that compiles it.
+ * A start takes time in proportion to both. Before you raise a budget, run `npm run bench starts`, and see scripts/build/chunks.mjs.
+ *
+ * @type {Record<string, Record<'threads' | 'syncs' | 'files' | 'kilobytes', number>>}
+ */
+export const START_BUDGETS = {
+  import: { threads: 0, syncs: 0, files: 5, kilobytes: 510 },
+  'an actor system': { threads: 0, syncs: 0, files: 9, kilobytes: 610 },
+  'the first append': { threads: 2, syncs: 20, files: 20, kilobytes: 1880 },
+  'the first inline append': { threads: 1, syncs: 20, files: 26, kilobytes: 1710 },
+  'the first job': { threads: 6, syncs: 37, files: 34, kilobytes: 3310 },
+  "a shared log's first job": { threads: 5, syncs: 37, files: 58, kilobytes: 3900 },
+  'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 800 },
+  'walrus topics': { threads: 1, syncs: 0, files: 30, kilobytes: 2150 },
 }
 
 /** @type {Record<string, Record<string, number>>} */
-export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...SHARED_LOG_BUDGETS }
+export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...PROCESS_BUDGETS, ...START_BUDGETS }
+
+/** Runs a program of this folder, and parses its output. @param {string} file @param {string[]} words @param {object} [env] */
+async function outputOf(file, words, env) {
+  const program = ['--no-opt', '--no-maglev', fileURLToPath(new URL(file, import.meta.url)), ...words]
+  const { stdout } = await promisify(execFile)(process.execPath, program, { env: { ...process.env, ...env } })
+  return JSON.parse(stdout)
+}
+
+/** @param {string} build @param {string[]} names @returns {Promise<Record<string, Record<string, number>>>} */
+async function processCosts(build, names) {
+  const directory = mkdtempSync(join(tmpdir(), 'walrus-costs-'))
+  try {
+    // With one core, no log and no node adds a thread under load.
+    return await outputOf('./process-costs.mjs', [build, ...names], countersEnv(directory, 1, realpathSync(build)))
+  } finally {
+    rmSync(directory, { recursive: true, force: true, maxRetries: 20 })
+  }
+}
+
+/** By build and workloads. @type {Record<string, ReturnType<typeof processCosts>>} */
+const runs = {}
 
 /** @param {string} build the root of a built tree @param {string} name @returns {Promise<Record<string, number>>} */
 export async function costsOf(build, name) {
-  /** @param {string} file */
-  const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url))
-  const program =
-    name in SHARED_LOG_BUDGETS
-      ? [pathOf('./shared-log-costs.mjs')]
-      : ['--no-opt', '--no-maglev', pathOf('./hot-path-costs.mjs')]
-  const { stdout } = await promisify(execFile)(process.execPath, [...program, build, name])
-  return JSON.parse(stdout)
+  if (name in START_BUDGETS) return startCosts(build, name)
+  if (name in ONE_THREAD_BUDGETS) return outputOf('./hot-path-costs.mjs', [build, name])
+  const names = SHARED_RUNS.find((shared) => shared.includes(name)) ?? [name]
+  const key = [build, ...names].join()
+  runs[key] ??= processCosts(build, names)
+  return (await runs[key])[name]
 }
 
 /** One line for each quantity that is over its budget. @param {string} name @param {Record<string, number>} costs */

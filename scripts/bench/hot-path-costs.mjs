@@ -4,7 +4,6 @@
 // by a fixed step on each read. hot-path-budgets.mjs disables the optimizing compilers, which would eliminate allocations.
 
 import fs from 'node:fs'
-import { Session } from 'node:inspector/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,6 +11,7 @@ import timers from 'node:timers'
 import { pathToFileURL } from 'node:url'
 import { GCProfiler, getHeapSpaceStatistics, promiseHooks } from 'node:v8'
 import { MessagePort } from 'node:worker_threads'
+import { startCountingCalls } from './call-counter.mjs'
 
 const OPERATIONS = 20_000
 const KEYS = 1_000
@@ -58,10 +58,7 @@ for (const method of ['setTimeout', 'setInterval']) {
 }
 syncBuiltinESMExports()
 
-const session = new Session()
-session.connect()
-await session.post('Profiler.enable')
-await session.post('Profiler.startPreciseCoverage', { callCount: true })
+const takeCalls = await startCountingCalls(buildUrl)
 
 /** @type {typeof import('../../dist/index.js')} */
 const { Walrus, defineJournaledActor } = await import(`${buildUrl}/dist/index.js`)
@@ -146,13 +143,6 @@ const workloads = {
       await subscription.stop()
     }
   },
-}
-
-/** The number of calls to the build's functions since the previous sample. */
-async function takeCalls() {
-  const { result } = await session.post('Profiler.takePreciseCoverage')
-  const own = result.filter(({ url }) => url.startsWith(`${buildUrl}/`) && url !== import.meta.url)
-  return own.flatMap(({ functions }) => functions).reduce((sum, { ranges }) => sum + ranges[0].count, 0)
 }
 
 /** Unoptimized code allocates only in these spaces. The others also hold compiled code, and report usage in steps of up to a page. */

@@ -1,4 +1,4 @@
-// The starts whose cost is measured (bench-starts.mjs) and limited (scripts/test/loaded-code.test.ts).
+// The starts whose cost is measured (bench-starts.mjs) and limited (hot-path-budgets.mjs).
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

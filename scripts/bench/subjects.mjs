@@ -5,17 +5,17 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { launchNode, launchWalrus } from '../../test/support/launch-node.js'
 import { readJson } from '../prepare.mjs'
+import { startNodes } from './start-nodes.mjs'
 
 /** @typedef {import('node:child_process').ChildProcess} ChildProcess */
 
 /** The last of a place's processes runs the workloads. The others own the shared log, or run their share of the entities. */
 export const PLACES = {
-  host: { program: 'release-workloads.mjs', processes: 1, nodes: 0 },
-  cluster: { program: 'release-workloads.mjs', processes: 1, nodes: 3 },
-  'shared-asks': { program: 'ask-workloads.mjs', processes: 2, nodes: 0 },
-  'cluster-asks': { program: 'ask-workloads.mjs', processes: 2, nodes: 3 },
+  host: { program: 'release-workloads.mjs', processes: 1, hasNodes: false },
+  cluster: { program: 'release-workloads.mjs', processes: 1, hasNodes: true },
+  'shared-asks': { program: 'ask-workloads.mjs', processes: 2, hasNodes: false },
+  'cluster-asks': { program: 'ask-workloads.mjs', processes: 2, hasNodes: true },
 }
 
 /** @type {Set<Subject>} */
@@ -45,31 +45,16 @@ export class Subject {
   }
 
   /** @param {string} build @param {(typeof PLACES)['host']} place */
-  async #start(build, { program, processes, nodes }) {
+  async #start(build, { program, processes, hasNodes }) {
     const { bin } = readJson(join(build, 'package.json'))
     // The first release had no command, and so no cluster.
-    if (nodes > 0 && bin === undefined) return
-    const addresses = nodes > 0 ? await this.#startNodes(join(build, bin.walrus), nodes) : []
+    if (hasNodes && bin === undefined) return
+    const nodes = hasNodes ? await startNodes(join(build, bin.walrus), this.#directory, (node) => this.#watch(node)) : ''
     for (let count = 0; count < processes; count++) {
-      this.#watch(fork(new URL(program, import.meta.url), [build, this.#directory, addresses.join()]))
+      this.#watch(fork(new URL(program, import.meta.url), [build, this.#directory, nodes]))
       this.workloads = await this.#answer()
       if (this.workloads.length === 0) return
     }
-  }
-
-  /** @param {string} commandFile @param {number} nodes */
-  async #startNodes(commandFile, nodes) {
-    /** @type {import('../../test/support/launch-node.js').NodePorts[]} */
-    const ports = []
-    for (let id = 1; id <= nodes; id++) {
-      const node = { id, dataDir: this.#directory, joinPort: ports[0]?.raftPort }
-      const { child, ready } = launchNode(node, [], { commandFile })
-      this.#watch(child)
-      ports.push(await ready)
-    }
-    const addresses = ports.map(({ clientPort }) => `127.0.0.1:${clientPort}`)
-    await once(launchWalrus(['cluster', 'wait', '--cluster', addresses[0]], { commandFile, stdio: 'ignore' }), 'exit')
-    return addresses
   }
 
   /** @param {ChildProcess} child */

@@ -1,40 +1,57 @@
-// Counts a process's messages, syncs and pool tasks in shared memory. It is preloaded into every thread: see shared-log-costs.mjs.
+// Counts messages, syncs, pool tasks and threads in every thread of every process that inherits the variables of `countersEnv`.
+//
+// Each event appends one byte to the file of its quantity, so a file's size is a total, even after its writers have ended.
 
 import fs from 'node:fs'
 import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'
+import os from 'node:os'
 import { join } from 'node:path'
-import { getEnvironmentData, isMainThread, MessagePort, setEnvironmentData } from 'node:worker_threads'
+import threads from 'node:worker_threads'
 
-export const QUANTITIES = /** @type {const} */ (['socketMessages', 'threadMessages', 'syncs', 'poolTasks'])
+const QUANTITIES = /** @type {const} */ (['socketMessages', 'threadMessages', 'syncs', 'poolTasks', 'threads'])
 
-// A thread inherits this data from the thread that starts it.
-if (isMainThread) {
-  const memory = new SharedArrayBuffer(QUANTITIES.length * Int32Array.BYTES_PER_ELEMENT)
-  setEnvironmentData(import.meta.url, { counts: new Int32Array(memory), build: fs.realpathSync(process.argv[2]) })
+/**
+ * Creates the counters, and returns the variables that preload this module.
+ *
+ * @param {string} directory
+ * @param {number} cores how many the machine appears to have, because the default numbers of threads depend on it
+ * @param {string} [build] the build whose pool tasks are counted, at the cost of loading the pool's library in every thread
+ */
+export function countersEnv(directory, cores, build = '') {
+  for (const quantity of QUANTITIES) fs.writeFileSync(join(directory, quantity), '')
+  const preload = { NODE_OPTIONS: `--import=${import.meta.url}`, WALRUS_PRELOAD_THREADS: '1' }
+  return { ...preload, COUNTERS_DIRECTORY: directory, COUNTERS_CORES: `${cores}`, COUNTERS_BUILD: build }
 }
-const { counts, build } = /** @type {{ counts: Int32Array, build: string }} */ (getEnvironmentData(import.meta.url))
 
-/** The totals of all threads, in the order of `QUANTITIES`. */
-export const readCounts = () => QUANTITIES.map((_, at) => Atomics.load(counts, at))
+/** @param {string} directory @returns {Record<string, number>} */
+export const readCounts = (directory) =>
+  Object.fromEntries(QUANTITIES.map((quantity) => [quantity, fs.statSync(join(directory, quantity)).size]))
+
+const { COUNTERS_DIRECTORY: directory = '', COUNTERS_CORES: cores, COUNTERS_BUILD: build } = process.env
 
 /** @param {(typeof QUANTITIES)[number]} quantity @param {any} owner @param {string[]} methods */
 function countCalls(quantity, owner, ...methods) {
-  const at = QUANTITIES.indexOf(quantity)
-  for (const method of methods) {
-    owner[method] = new Proxy(owner[method], {
-      apply(target, self, args) {
-        Atomics.add(counts, at, 1)
-        return Reflect.apply(target, self, args)
-      },
-    })
-  }
+  const descriptor = fs.openSync(join(directory, quantity), 'a')
+  /** @param {Function} perform */
+  const counted =
+    (perform) =>
+    (/** @type {unknown[]} */ ...args) => {
+      fs.writeSync(descriptor, '.')
+      return perform(...args)
+    }
+  for (const method of methods)
+    owner[method] = new Proxy(owner[method], { apply: counted(Reflect.apply), construct: counted(Reflect.construct) })
 }
 
-// Unlike `write`, these are called once for all that a corked socket has gathered.
-countCalls('socketMessages', Socket.prototype, '_write', '_writev')
-countCalls('threadMessages', MessagePort.prototype, 'postMessage')
-countCalls('threadMessages', Atomics, 'notify')
-countCalls('syncs', fs, 'fdatasync', 'fdatasyncSync', 'fsync', 'fsyncSync')
-countCalls('poolTasks', createRequire(join(build, 'dist/index.js'))('piscina').prototype, 'run')
-syncBuiltinESMExports()
+if (directory !== '') {
+  os.availableParallelism = () => Number(cores)
+  // Unlike `write`, these are called once for all that a corked socket has gathered.
+  countCalls('socketMessages', Socket.prototype, '_write', '_writev')
+  countCalls('threadMessages', threads.MessagePort.prototype, 'postMessage')
+  countCalls('threadMessages', Atomics, 'notify')
+  countCalls('syncs', fs, 'fdatasync', 'fdatasyncSync', 'fsync', 'fsyncSync')
+  countCalls('threads', threads, 'Worker')
+  if (build) countCalls('poolTasks', createRequire(join(build, 'dist/index.js'))('piscina').prototype, 'run')
+  syncBuiltinESMExports()
+}
