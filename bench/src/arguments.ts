@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 
 export interface Arguments {
@@ -9,8 +7,6 @@ export interface Arguments {
   /** How long to wait for a quiet machine, in seconds. */
   patience: number
   dir: string | undefined
-  /** The root of an earlier build. */
-  earlier: string | undefined
   json: boolean
   list: boolean
   help: boolean
@@ -32,7 +28,6 @@ Measures the log and the actors against baselines in interleaved rounds, and pri
   --patience S      spend up to S seconds waiting for a quiet machine, and repeating measurements that other
                     processes disturbed (0)
   --dir PATH        measure on this directory's file system; uses a temporary subdirectory
-  --earlier BUILD   shared-peers also measures this build: a version such as 0.6.0, a commit, or a built directory
   --json            print {"figures": [...]} on standard output and nothing else
   --profile NAME    run one round of one case with twice the data, and print each thread's CPU profile
   --list            list the cases
@@ -61,7 +56,6 @@ export function parseArguments(words: readonly string[], caseNames: readonly str
     scale: positive('scale', values.scale, preset.scale, false),
     patience: values.patience === undefined ? 0 : positive('patience', values.patience, 0, false),
     dir: values.dir,
-    earlier: values.earlier === undefined ? undefined : builtRoot(values.earlier),
     json: values.json,
     list: values.list,
     help: values.help,
@@ -81,7 +75,6 @@ function parse(words: readonly string[]) {
         quick: { type: 'boolean', default: false },
         patience: { type: 'string' },
         dir: { type: 'string' },
-        earlier: { type: 'string' },
         json: { type: 'boolean', default: false },
         profile: { type: 'string' },
         list: { type: 'boolean', default: false },
@@ -91,11 +84,6 @@ function parse(words: readonly string[]) {
   } catch (error) {
     throw new UsageError((error as Error).message)
   }
-}
-
-function builtRoot(path: string): string {
-  if (existsSync(resolve(path, 'dist/index.js'))) return resolve(path)
-  throw new UsageError(`--earlier needs a build with dist/index.js; ${resolve(path)} has none`)
 }
 
 function positive(name: string, text: string | undefined, preset: number, isInteger: boolean): number {

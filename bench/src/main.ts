@@ -23,7 +23,6 @@ async function main(): Promise<void> {
     rounds,
     scale,
     profiler,
-    earlier: chosen.earlier,
     progress,
     patience: new Patience(chosen.patience, progress),
   }

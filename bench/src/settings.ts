@@ -13,8 +13,6 @@ export interface Settings {
   patience: Patience
   /** Only with `--profile`. */
   profiler: Profiler | undefined
-  /** Only with `--earlier`: the root of that build. */
-  earlier: string | undefined
 }
 
 /** Scales `count`, but not below `least`. */

@@ -4,17 +4,17 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Walrus } from 'walrus-log'
-import type { EngineName } from '../dist/queues/engines.js'
+import { JOBS_KEPT } from '../dist/queues/queue.js'
 import { Team } from '../dist/queues/team.js'
 
-async function startTeam(engine: EngineName = 'walrus', processes?: number): Promise<{ team: Team; log: string }> {
+async function startTeam(processes?: number): Promise<{ team: Team; log: string }> {
   const directory = mkdtempSync(join(tmpdir(), 'walrus-bench-test-'))
   const team = new Team('ours', processes)
   onTestFinished(async () => {
     await team.stop()
     rmSync(directory, { recursive: true, force: true })
   })
-  await team.start({ directory, progress() {} }, engine)
+  await team.start({ directory, progress() {} }, 'walrus-queue')
   return { team, log: join(directory, team.name) }
 }
 
@@ -33,7 +33,7 @@ describe.runIf(process.platform === 'linux')('a team of processes on one queue',
   })
 
   it('can be a single process on a plain log', async () => {
-    const { team } = await startTeam('walrus-queue', 1)
+    const { team } = await startTeam(1)
     expect(team.processIds).toHaveLength(1)
     expect((await team.turn(2, 100)).jobsPerSecond).toBeGreaterThan(0)
   })
@@ -43,9 +43,8 @@ describe.runIf(process.platform === 'linux')('a team of processes on one queue',
     await team.turn(1, 100)
     for (const id of team.processIds) process.kill(id, 'SIGCONT')
     const walrus = await Walrus.open(log, { shared: true })
-    const topic = await walrus.topic('jobs', { codec: 'json' })
-    await topic.append({ id: 0 })
-    while ((await topic.describeGroup('workers'))!.lag > 0) await sleep(5)
+    const queue = await walrus.queue('jobs', { keepMax: JOBS_KEPT })
+    await queue.add({ id: 0 }, { id: 'repeat' })
     await walrus.close()
     await expect(team.turn(1, 100)).rejects.toThrow(/^ours: job 0 of \d+ ran 2 times$/)
   })

@@ -28,10 +28,8 @@ import { read } from './read.js'
 import { scan } from './scan.js'
 import { scheduling } from './scheduling.js'
 import { security } from './security.js'
-import { segmentFiles } from './segment-files.js'
 import { shared } from './shared.js'
 import { sharedAppend } from './shared-append.js'
-import { sharedPeers } from './shared-peers.js'
 import { slowSyncs } from './slow-syncs.js'
 import { small } from './small.js'
 import { start } from './start.js'
@@ -66,7 +64,6 @@ export const CASES: readonly Case[] = [
   topicAppendHost,
   waitingHost,
   shared,
-  sharedPeers,
   sharedAppend,
   jobs,
   queueShared,
@@ -86,7 +83,6 @@ export const CASES: readonly Case[] = [
   store,
   kafka,
   manyPartitions,
-  segmentFiles,
   actorsTell,
   actorsAsk,
   actorsFanIn,

@@ -5,24 +5,10 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { pathToFileURL } from 'node:url'
 import type * as Entry from 'walrus-log'
 import { loadPackage } from '../peers/node-driver/package-loader.js'
-import { JOBS_AT_ONCE, JOBS_KEPT, type Job, PROCESSES, type Queue, type QueuePlace, resultOf } from './queue.js'
+import { JOBS_AT_ONCE, JOBS_KEPT, type Job, type Queue, type QueuePlace, resultOf } from './queue.js'
 
 /** SQLite cannot notify another process, so an idle worker polls. */
 const POLL_MS = 5
-
-async function walrus({ directory, packages }: QueuePlace): Promise<Queue> {
-  const { Walrus }: typeof Entry = await import(pathToFileURL(join(packages, 'dist/index.js')).href)
-  const log = await Walrus.open(directory, { shared: true })
-  const topic = await log.topic<Job>('jobs', { codec: 'json', partitions: PROCESSES })
-  return {
-    add: (job) => topic.append(job),
-    work: (handle) => void topic.consumer('workers').each(({ value }) => handle(value), { parallel: JOBS_AT_ONCE }),
-    async isSettled() {
-      const group = await topic.describeGroup('workers')
-      return group?.lag === 0 && group.members.filter(({ partitions }) => partitions.length === 1).length === PROCESSES
-    },
-  }
-}
 
 /** No queue, but its ceiling: a job is only appended, and counts as handled once it is acknowledged. */
 async function walrusAppend({ directory, packages }: QueuePlace): Promise<Queue> {
@@ -67,27 +53,8 @@ interface Row {
   job: string
 }
 
-/** How the table `jobs` stores a job and its completion. */
-interface JobTable {
-  insert(job: Job): void
-  complete(handled: { id: number; job: Job }[]): void
-}
-
-/** A handled job is deleted. */
-function plainTable(database: Database): JobTable {
-  database.exec('CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, job TEXT NOT NULL, worker INTEGER)')
-  const insert = database.prepare('INSERT INTO jobs (job) VALUES (?)')
-  const remove = database.prepare('DELETE FROM jobs WHERE id = ?')
-  return {
-    insert: (job) => insert.run(JSON.stringify(job)),
-    complete(handled) {
-      for (const { id } of handled) remove.run(id)
-    },
-  }
-}
-
 /** A job has a unique name, and is kept with its result. A partial index finds the waiting jobs among the kept ones. */
-function tableWithIds(database: Database): JobTable {
+function jobTable(database: Database) {
   database.exec(`
     CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, job TEXT NOT NULL, worker INTEGER, result TEXT);
     CREATE INDEX IF NOT EXISTS waiting ON jobs (id) WHERE worker IS NULL`)
@@ -95,8 +62,8 @@ function tableWithIds(database: Database): JobTable {
   const finish = database.prepare('UPDATE jobs SET result = ? WHERE id = ?')
   const expire = database.prepare('DELETE FROM jobs WHERE id <= ? AND result IS NOT NULL')
   return {
-    insert: (job) => insert.run(`job-${job.id}`, JSON.stringify(job)),
-    complete(handled) {
+    insert: (job: Job) => insert.run(`job-${job.id}`, JSON.stringify(job)),
+    complete(handled: { id: number; job: Job }[]) {
       for (const { id, job } of handled) finish.run(JSON.stringify(resultOf(job)), id)
       if (handled.length > 0) expire.run(handled[handled.length - 1].id - JOBS_KEPT)
     },
@@ -104,12 +71,12 @@ function tableWithIds(database: Database): JobTable {
 }
 
 /** The callers of one turn share a transaction. A worker completes its handled jobs in the transaction that claims the next ones. */
-async function sqlite({ directory, packages }: QueuePlace, tableIn: (database: Database) => JobTable): Promise<Queue> {
+async function sqlite({ directory, packages }: QueuePlace): Promise<Queue> {
   const open = loadPackage<new (path: string, options: object) => Database>(packages, 'better-sqlite3')
   const database = new open(join(directory, 'jobs.sqlite'), { timeout: 60_000 })
   database.pragma('journal_mode = WAL')
   database.pragma('synchronous = FULL')
-  const table = tableIn(database)
+  const table = jobTable(database)
   const free = 'SELECT id FROM jobs WHERE worker IS NULL ORDER BY id LIMIT ?'
   const peek = database.prepare(free)
   const claim = database.prepare(`UPDATE jobs SET worker = ? WHERE id IN (${free}) RETURNING id, job`)
@@ -149,17 +116,6 @@ interface BullMq {
 async function bullmq({ port, packages }: QueuePlace): Promise<Queue> {
   const { Queue, Worker } = loadPackage<BullMq>(packages, 'bullmq')
   const connection = { host: '127.0.0.1', port }
-  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } })
-  return {
-    add: (job) => queue.add('job', job),
-    work: (handle) =>
-      void new Worker('jobs', async ({ data }) => handle(data), { connection, concurrency: JOBS_AT_ONCE }),
-  }
-}
-
-async function bullmqWithIds({ port, packages }: QueuePlace): Promise<Queue> {
-  const { Queue, Worker } = loadPackage<BullMq>(packages, 'bullmq')
-  const connection = { host: '127.0.0.1', port }
   const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: JOBS_KEPT } })
   return {
     add: (job) => queue.add('job', job, { jobId: `job-${job.id}` }),
@@ -174,12 +130,9 @@ async function bullmqWithIds({ port, packages }: QueuePlace): Promise<Queue> {
 }
 
 export const ENGINES = {
-  walrus,
   'walrus-append': walrusAppend,
   'walrus-queue': walrusQueue,
-  'better-sqlite3': (place: QueuePlace) => sqlite(place, plainTable),
-  'better-sqlite3-ids': (place: QueuePlace) => sqlite(place, tableWithIds),
-  bullmq,
-  'bullmq-ids': bullmqWithIds,
+  'better-sqlite3-ids': sqlite,
+  'bullmq-ids': bullmq,
 }
 export type EngineName = keyof typeof ENGINES

@@ -7,13 +7,14 @@ import { type Child, freePort, startServer } from '../peers/run/child.js'
 import { SetUpTools } from '../peers/set-up/tools.js'
 import type { Settings } from '../settings.js'
 import type { EngineName } from './engines.js'
+import type { JobEngineName } from './job-engines.js'
 import { syncedPostgres } from './postgres.js'
 import type { QueuePlace } from './queue.js'
 
 /** Installs an engine's packages, creates the directory `name`, and starts the engine's server if it has one. The caller kills the server. */
 export async function preparePlace(
   settings: Pick<Settings, 'directory' | 'progress'>,
-  engine: EngineName | 'pg-boss',
+  engine: EngineName | JobEngineName,
   name: string,
 ): Promise<{ place: QueuePlace; server?: Child }> {
   const tools = new SetUpTools(settings.progress)

@@ -11,7 +11,7 @@ export interface Queue {
   add(job: Job): Promise<unknown>
   /** Starts to handle jobs, at least once each. */
   work(handle: (job: Job) => void): void
-  /** Whether all completions are stored, and every process has its share if the queue assigns any. */
+  /** Whether all completions are stored. */
   isSettled?(): Promise<boolean>
 }
 
@@ -19,7 +19,7 @@ export interface QueuePlace {
   directory: string
   /** The server's port on loopback, if there is a server. */
   port: number
-  /** The folder in which the peer's packages are installed, or the root of a build of Walrus. */
+  /** The folder in which the peer's packages are installed, or the root of Walrus's build. */
   packages: string
 }
 

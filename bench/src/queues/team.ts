@@ -31,10 +31,10 @@ export interface Turn {
 
 /** The fields of a turn beside its rate. */
 export const DETAILS = [
-  { field: 'stallMs', name: 'stall', unit: 'ms', heading: 'longest stall, ms' },
-  { field: 'slowestPercent', name: 'slowest', unit: '%', heading: "slowest process's share, %" },
-  { field: 'switches', name: 'switches', unit: 'switches/job', heading: 'switches per job' },
-  { field: 'cpuMicroseconds', name: 'cpu', unit: 'µs/job', heading: 'CPU µs per job' },
+  { field: 'stallMs', heading: 'longest stall, ms' },
+  { field: 'slowestPercent', heading: "slowest process's share, %" },
+  { field: 'switches', heading: 'switches per job' },
+  { field: 'cpuMicroseconds', heading: 'CPU µs per job' },
 ] as const
 
 export type TeamSettings = Pick<Settings, 'directory' | 'progress'>
@@ -58,11 +58,10 @@ export class Team {
     return [...this.#processes, ...(this.#server === undefined ? [] : [this.#server])].map(({ id }) => id)
   }
 
-  /** `build` is the root of another build of Walrus. */
-  async start(settings: TeamSettings, engine: EngineName, build?: string): Promise<void> {
+  async start(settings: TeamSettings, engine: EngineName): Promise<void> {
     const { place, server } = await preparePlace(settings, engine, this.name)
     this.#server = server
-    const words = [engine, JSON.stringify({ ...place, packages: build ?? place.packages })]
+    const words = [engine, JSON.stringify(place)]
     for (const index of this.#tallies.keys())
       this.#processes.push(await startSteps('./queue-process.js', [...words, `${index}`, `${this.#tallies.length}`]))
     await this.#pause()
@@ -71,7 +70,6 @@ export class Team {
   /** Each process adds jobs for `ms`, and the time counts until all are handled. Throws unless each job has run once. */
   async turn(callers: number, ms: number): Promise<Turn> {
     for (const id of this.processIds) process.kill(id, 'SIGCONT')
-    // Release 0.6.0 takes a long pause for the death of its consumers, and rebalances.
     await this.#settle()
     await this.#run(callers, ms * LEAD_IN_SHARE)
     const turn = await this.#run(callers, ms)
@@ -87,8 +85,7 @@ export class Team {
   async #settle(): Promise<void> {
     const endMs = performance.now() + WAIT_MS_MAX
     do {
-      if (performance.now() > endMs)
-        throw new Error(`${this.name}: a worker has no share, or a completion is not stored`)
+      if (performance.now() > endMs) throw new Error(`${this.name}: a completion is not stored`)
       await sleep(SETTLE_MS)
     } while (!(await this.#processes[0].run('isSettled')))
   }

@@ -13,7 +13,6 @@ import { produceInLockstep, produceInThread } from './produce.js'
 import { produceToMany } from './produce-many.js'
 import { randomReads } from './random-read.js'
 import { readInThread } from './read.js'
-import { segmentFileWrites } from './segment-files.js'
 
 /** The tasks that a benchmark thread can run. */
 export const TASKS = {
@@ -34,7 +33,6 @@ export const TASKS = {
   produceToMany,
   putInLoop,
   randomReads,
-  segmentFileWrites,
   readInThread,
   skynetTimes,
   spin,
