@@ -10,14 +10,12 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.stream.IntStream;
-import java.util.stream.StreamSupport;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -28,86 +26,51 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * The Kafka driver: implements bench/src/peers/protocol.ts with the official client. Arguments: `original`
- * (the settings of Walrus' own benchmark: one client for all threads) or `tuned` (one client per thread), and the assignment's path.
+ * The Kafka driver: implements bench/src/peers/protocol.ts with the official client, one for each thread.
+ * Its argument is the assignment's path.
  */
 public final class Driver {
   static final int PRODUCER_STEP = 17;
-  /** Retention deletes whole segments, so the retained bytes are divided into this many. */
-  static final int SEGMENTS_KEPT = 16;
   static final ObjectMapper JSON = new ObjectMapper();
   static final BufferedReader ORDERS = new BufferedReader(new InputStreamReader(System.in));
 
   static JsonNode work;
   static byte[][] values;
-  static boolean isTuned;
   static volatile boolean isWarm;
   static volatile boolean isOver;
   static volatile Throwable failure;
-  static volatile List<Map<String, Object>> tails;
 
   record Result(long records, long bytes, long fromNs, long endNs) {}
 
   public static void main(String[] words) throws Exception {
-    isTuned = words[0].equals("tuned");
-    work = JSON.readTree(new File(words[1]));
+    work = JSON.readTree(new File(words[0]));
     values = readValues(Path.of(work.get("payloads").asText()));
     List<String> topics = new ArrayList<>();
     work.get("topics").forEach(topic -> topics.add(topic.asText()));
-    long[] records;
-    if (work.get("written").isEmpty()) {
-      records = write(topics);
-    } else {
-      // After a kill, check that the restarted broker serves the topics.
-      records = StreamSupport.stream(work.get("written").spliterator(), false).mapToLong(JsonNode::asLong).toArray();
-      try (var consumer = new KafkaConsumer<byte[], byte[]>(consumerSettings())) {
-        consumer.endOffsets(topics.stream().map(topic -> new TopicPartition(topic, 0)).toList());
-      }
-      say(Map.of("event", "ready"));
-    }
+    long[] records = write(topics);
 
-    if (retainBytes() > 0) { // With retention, the records cannot be read back.
-      ordered("end");
-      System.exit(0);
-    }
     ordered("replay");
-    int readers = work.get("readers").asInt();
-    double seconds = replayAll(readers, topics, records);
-    say(Map.of("event", "replayed", "records", readers * Arrays.stream(records).sum(), "seconds", seconds));
+    double seconds = replayAll(topics, records);
+    say(Map.of("event", "replayed", "records", Arrays.stream(records).sum(), "seconds", seconds));
     ordered("end");
     System.exit(0);
   }
 
-  /** Runs concurrent readers that each read all topics, and reports the time taken. */
-  static double replayAll(int readers, List<String> topics, long[] records) throws Exception {
-    List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
-    List<Thread> threads = new ArrayList<>();
+  /** Reads all topics, and returns the seconds taken. */
+  static double replayAll(List<String> topics, long[] records) {
     var settings = consumerSettings();
     // The client prefetches past a topic's end, and the next topic has to wait for that fetch: by default, half a second.
     settings.put("fetch.max.wait.ms", "1");
-    for (int reader = 0; reader < readers; reader++) {
-      var consumer = new KafkaConsumer<byte[], byte[]>(settings);
-      consumers.add(consumer);
-      threads.add(new Thread(() -> {
-        try {
-          for (int index = 0; index < topics.size(); index++) replay(consumer, topics.get(index), index, records[index]);
-        } catch (Throwable error) {
-          fail(error);
-        }
-      }));
+    try (var consumer = new KafkaConsumer<byte[], byte[]>(settings)) {
+      long fromNs = System.nanoTime();
+      for (int index = 0; index < topics.size(); index++) replay(consumer, topics.get(index), index, records[index]);
+      return (System.nanoTime() - fromNs) / 1e9;
     }
-    long fromNs = System.nanoTime();
-    for (Thread thread : threads) thread.start();
-    for (Thread thread : threads) thread.join();
-    double seconds = (System.nanoTime() - fromNs) / 1e9;
-    for (var consumer : consumers) consumer.close();
-    return seconds;
   }
 
   static long[] write(List<String> topics) throws Exception {
     createTopics(topics);
 
-    var shared = isTuned ? null : new KafkaProducer<byte[], byte[]>(producerSettings());
     var counts = new AtomicLongArray(topics.size());
     var connected = new CountDownLatch(topics.size());
     var warmed = new CountDownLatch(topics.size());
@@ -115,21 +78,18 @@ public final class Driver {
     var results = new Result[topics.size()];
     Thread[] threads = IntStream.range(0, topics.size()).mapToObj(index -> new Thread(() -> {
       try {
-        var producer = isTuned ? new KafkaProducer<byte[], byte[]>(producerSettings()) : shared;
+        var producer = new KafkaProducer<byte[], byte[]>(producerSettings());
         // Await each topic's first record before timing starts, as its partition may need seconds to get a leader. If the broker
         // refused the first batch and accepted the second, an idempotent producer would also retry the first forever.
         send(producer, "warm-" + index, firstValue(index), true);
-        if (!isTail()) send(producer, topics.get(index), firstValue(index), true);
+        send(producer, topics.get(index), firstValue(index), true);
         connected.countDown();
         var warm = produce(producer, "warm-" + index, index, counts, true);
-        if (index == 0) replayAll(1, List.of("warm-0"), new long[] {warm.records()}); // Warm up the read path too.
-        var tail = isTail() ? new Tail(new KafkaConsumer<>(consumerSettings()), topics.get(index)) : null;
+        if (index == 0) replayAll(List.of("warm-0"), new long[] {warm.records()}); // Warm up the read path too.
         warmed.countDown();
         start.await();
-        results[index] = tail == null
-            ? produce(producer, topics.get(index), index, counts, false)
-            : produceTails(producer, topics.get(index), index, counts, tail);
-        if (isTuned) producer.close();
+        results[index] = produce(producer, topics.get(index), index, counts, false);
+        producer.close();
       } catch (Throwable error) {
         fail(error);
       }
@@ -150,43 +110,18 @@ public final class Driver {
     long fromNs = Arrays.stream(results).mapToLong(Result::fromNs).min().getAsLong();
     long endNs = Arrays.stream(results).mapToLong(Result::endNs).max().getAsLong();
     long[] records = Arrays.stream(results).mapToLong(Result::records).toArray();
-    Map<String, Object> written = new HashMap<>(Map.of(
+    say(Map.of(
         "event", "written",
         "records", records,
+        "earlier", topics.size(),
         "bytes", Arrays.stream(results).mapToLong(Result::bytes).sum(),
         "seconds", (endNs - fromNs) / 1e9,
         "samples", samples));
-    if (isTail()) written.put("tails", tails);
-    else written.put("earlier", topics.size());
-    say(written);
     return records;
   }
 
   static byte[] firstValue(int index) {
     return values[index * PRODUCER_STEP % values.length];
-  }
-
-  static long retainBytes() {
-    return work.get("retainBytes").asLong();
-  }
-
-  static boolean isTail() {
-    return !work.get("loads").isEmpty();
-  }
-
-  static Result produceTails(KafkaProducer<byte[], byte[]> producer, String topic, int index, AtomicLongArray counts, Tail tail) throws Exception {
-    int first = index * PRODUCER_STEP % values.length;
-    long[] sums = new long[2];
-    Tail.Sender sender = () -> {
-      byte[] value = values[(int) ((first + sums[0]) % values.length)];
-      send(producer, topic, value, sums[0] == 0);
-      sums[1] += value.length;
-      counts.lazySet(index, ++sums[0]);
-      return sums[0];
-    };
-    long fromNs = System.nanoTime();
-    tails = tail.produce(work, sender, producer::flush);
-    return new Result(sums[0], sums[1], fromNs, System.nanoTime());
   }
 
   static void send(KafkaProducer<byte[], byte[]> producer, String topic, byte[] value, boolean waits) throws Exception {
@@ -252,25 +187,17 @@ public final class Driver {
     settings.put("value.serializer", ByteArraySerializer.class.getName());
     settings.put("acks", "all");
     settings.put("enable.idempotence", "true");
-    settings.put("linger.ms", isTuned && work.get("depth").asInt() > 1 && !isTail() ? "5" : "0");
+    settings.put("linger.ms", work.get("depth").asInt() > 1 ? "5" : "0");
     // One sync covers all records in flight, as for the other peers.
-    int tunedBytes = work.get("durability").asText().equals("each") ? 1 << 20 : 256 << 10;
-    settings.put("batch.size", isTuned ? String.valueOf(tunedBytes) : "16384");
-    if (isTuned) settings.put("buffer.memory", String.valueOf(64 << 20));
+    int batchBytes = work.get("durability").asText().equals("each") ? 1 << 20 : 256 << 10;
+    settings.put("batch.size", String.valueOf(batchBytes));
+    settings.put("buffer.memory", String.valueOf(64 << 20));
     settings.put("max.request.size", String.valueOf(4 << 20));
     return settings;
   }
 
   static void createTopics(List<String> topics) throws Exception {
-    Map<String, String> settings = new HashMap<>(switch (work.get("durability").asText()) {
-      case "each" -> Map.of("flush.messages", "1");
-      case "second" -> Map.of("flush.ms", "1000");
-      default -> Map.of();
-    });
-    if (retainBytes() > 0) {
-      settings.put("retention.bytes", String.valueOf(retainBytes()));
-      settings.put("segment.bytes", String.valueOf(retainBytes() / SEGMENTS_KEPT));
-    }
+    Map<String, String> settings = work.get("durability").asText().equals("each") ? Map.of("flush.messages", "1") : Map.of();
     try (var admin = Admin.create(Map.of("bootstrap.servers", (Object) work.get("address").asText()))) {
       List<NewTopic> all = new ArrayList<>();
       for (int index = 0; index < topics.size(); index++) {

@@ -1,6 +1,6 @@
 //go:build tools
 
-// Pins the server's version along with the client's, since both are built from this module.
+// Pins the server's version. The client is in ../cluster-driver.
 package main
 
 import _ "github.com/nats-io/nats-server/v2"

@@ -52,7 +52,7 @@ std::string ReadFile(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-// The assignment is one flat object; its arrays hold numbers, or topic names, which only need counting.
+// The assignment is one flat object; its only array holds topic names, which only need counting.
 class Assignment {
  public:
   explicit Assignment(const std::string& path) : text_(ReadFile(path)) {}
@@ -61,13 +61,6 @@ class Assignment {
     return text_.substr(from, text_.find('"', from) - from);
   }
   double Number(const std::string& key) const { return std::strtod(text_.c_str() + ValueAt(key), nullptr); }
-  std::vector<uint64_t> Numbers(const std::string& key) const {
-    const size_t from = ValueAt(key) + 1;
-    std::istringstream list(text_.substr(from, text_.find(']', from) - from));
-    std::vector<uint64_t> numbers;
-    for (std::string number; std::getline(list, number, ',');) numbers.push_back(std::stoull(number));
-    return numbers;
-  }
   size_t Topics() const {
     const size_t from = ValueAt("topics");
     const std::string list = text_.substr(from, text_.find(']', from) - from);
@@ -121,8 +114,6 @@ struct Producer {
   bool is_batch, is_synced;
   size_t depth;
   uint64_t records_max;
-  // Topics per producer, written round-robin.
-  size_t topics;
 
   Result Produce(uint32_t topic, size_t producer, const std::atomic<bool>& is_over, std::atomic<uint64_t>& count) const {
     Result result;
@@ -135,8 +126,7 @@ struct Producer {
     while (result.records < records_max && !is_over.load(std::memory_order_relaxed)) {
       const size_t some = is_batch ? depth : 1;
       for (size_t index = 0; index < some; index++) {
-        const auto turn = static_cast<uint32_t>(result.records % topics);
-        const rocksdb::Slice name = KeyOf(topic + turn, result.records++ / topics, key);
+        const rocksdb::Slice name = KeyOf(topic, result.records++, key);
         if (is_batch) Require(batch.Put(name, values[next]));
         else Require(db->Put(options, name, values[next]));
         result.bytes += values[next].size();
@@ -153,25 +143,21 @@ struct Producer {
   }
 };
 
-// Verifies all topics of one producer, whose keys are contiguous.
-void Replay(rocksdb::DB* db, const std::vector<std::string>& values, size_t producer, size_t topics, uint64_t records) {
+// Verifies the topic of one producer, whose keys are contiguous.
+void Replay(rocksdb::DB* db, const std::vector<std::string>& values, size_t producer, uint64_t records) {
   char from[kKeyBytes], end[kKeyBytes];
   rocksdb::ReadOptions options;
-  const rocksdb::Slice bound = KeyOf(static_cast<uint32_t>((producer + 1) * topics), 0, end);
+  const rocksdb::Slice bound = KeyOf(static_cast<uint32_t>(producer + 1), 0, end);
   options.iterate_upper_bound = &bound;
   options.readahead_size = 2u << 20;
   uint64_t count = 0;
   const std::unique_ptr<rocksdb::Iterator> iterator(db->NewIterator(options));
-  iterator->Seek(KeyOf(static_cast<uint32_t>(producer * topics), 0, from));
-  for (size_t turn = 0; turn < topics; turn++) {
-    size_t next = (FirstValue(producer, values.size()) + turn) % values.size();
-    for (uint64_t left = (records + topics - 1 - turn) / topics; left > 0 && iterator->Valid(); left--, iterator->Next()) {
-      if (iterator->value() != values[next]) Fail("record " + std::to_string(count) + " differs from what was sent");
-      next = (next + topics) % values.size();
-      count++;
-    }
+  iterator->Seek(KeyOf(static_cast<uint32_t>(producer), 0, from));
+  for (size_t next = FirstValue(producer, values.size()); iterator->Valid(); iterator->Next()) {
+    if (iterator->value() != values[next]) Fail("record " + std::to_string(count) + " differs from what was sent");
+    next = (next + 1) % values.size();
+    count++;
   }
-  for (; iterator->Valid(); iterator->Next()) count++;
   Require(iterator->status());
   if (count != records) Fail(std::to_string(count) + " records were read, " + std::to_string(records) + " were acknowledged");
 }
@@ -212,31 +198,20 @@ rocksdb::Options OptionsFor(bool is_batch, bool is_synced) {
 
 // Runs all producers concurrently, and returns their record counts.
 std::vector<uint64_t> Write(const Assignment& assignment, const Producer& producer, size_t producers) {
-  rocksdb::DB* const db = producer.db;
-  const bool is_second = assignment.Text("durability") == "second";
   const auto seconds_of = [&](const char* key) { return std::chrono::duration<double>(assignment.Number(key)); };
   std::vector<std::atomic<uint64_t>> counts(producers);
-  std::atomic<bool> is_warm{false}, is_over{false}, is_ended{false}, is_started{false};
+  std::atomic<bool> is_warm{false}, is_over{false}, is_started{false};
   std::atomic<size_t> warmed{0}, finished{0};
   std::vector<Result> results(producers);
   std::vector<std::thread> threads;
   for (size_t index = 0; index < producers; index++)
     threads.emplace_back([&, index] {
-      producer.Produce(static_cast<uint32_t>(kWarmTopic + index * producer.topics), index, is_warm, counts[index]);
+      producer.Produce(static_cast<uint32_t>(kWarmTopic + index), index, is_warm, counts[index]);
       counts[index] = 0;
       warmed++;
       is_started.wait(false);
-      results[index] = producer.Produce(static_cast<uint32_t>(index * producer.topics), index, is_over, counts[index]);
+      results[index] = producer.Produce(static_cast<uint32_t>(index), index, is_over, counts[index]);
       finished++;
-    });
-  // As in the original Walrus benchmark, a separate thread syncs the WAL every second.
-  std::thread syncing;
-  if (is_second)
-    syncing = std::thread([&] {
-      while (!is_ended) {
-        std::this_thread::sleep_for(std::chrono::seconds(1));
-        Require(db->FlushWAL(true));
-      }
     });
   std::this_thread::sleep_for(seconds_of("warmUpSeconds"));
   is_warm = true;
@@ -257,7 +232,6 @@ std::vector<uint64_t> Write(const Assignment& assignment, const Producer& produc
   }
   is_over = true;
   for (auto& thread : threads) thread.join();
-  if (is_second) Require(db->FlushWAL(true));
   auto from = results[0].from, to = results[0].to;
   std::vector<uint64_t> records;
   uint64_t bytes = 0;
@@ -269,8 +243,6 @@ std::vector<uint64_t> Write(const Assignment& assignment, const Producer& produc
   }
   std::cout << "{\"event\":\"written\",\"records\":" << List(records) << ",\"bytes\":" << bytes
             << ",\"seconds\":" << SecondsBetween(from, to) << ",\"samples\":" << List(samples) << "}" << std::endl;
-  is_ended = true;
-  if (syncing.joinable()) syncing.join();
   return records;
 }
 
@@ -284,32 +256,22 @@ int main(int count_of_words, char** words) {
   const size_t producers = assignment.Topics();
 
   const bool is_synced = assignment.Text("durability") == "each";
-  const auto topics = static_cast<size_t>(assignment.Number("topicsEach"));
 
   rocksdb::DB* opened;
   Require(rocksdb::DB::Open(OptionsFor(is_batch, is_synced), assignment.Text("directory"), &opened));
   const std::unique_ptr<rocksdb::DB> db(opened);
   const Producer producer{db.get(), values, is_batch, is_synced, static_cast<size_t>(assignment.Number("depth")),
-                          static_cast<uint64_t>(assignment.Number("recordsMax")), topics};
+                          static_cast<uint64_t>(assignment.Number("recordsMax"))};
 
-  // After a kill, recovery is complete once the database is open.
-  std::vector<uint64_t> records = assignment.Numbers("written");
-  if (records.empty()) records = Write(assignment, producer, producers);
-  else std::cout << "{\"event\":\"ready\"}" << std::endl;
+  const std::vector<uint64_t> records = Write(assignment, producer, producers);
 
   Ordered("replay");
   // Vector memtables are sorted again for each iterator; files are sorted already.
   if (is_batch) Require(db->Flush(rocksdb::FlushOptions()));
-  const auto readers = static_cast<size_t>(assignment.Number("readers"));
   const auto replay_start = Clock::now();
-  std::vector<std::thread> threads;
-  for (size_t reader = 0; reader < readers; reader++)
-    threads.emplace_back([&] {
-      for (size_t index = 0; index < producers; index++) Replay(db.get(), values, index, topics, records[index]);
-    });
-  for (auto& thread : threads) thread.join();
+  for (size_t index = 0; index < producers; index++) Replay(db.get(), values, index, records[index]);
   const double seconds = SecondsBetween(replay_start, Clock::now());
-  const uint64_t total = readers * std::accumulate(records.begin(), records.end(), uint64_t{0});
+  const uint64_t total = std::accumulate(records.begin(), records.end(), uint64_t{0});
   std::cout << "{\"event\":\"replayed\",\"records\":" << total << ",\"seconds\":" << seconds << "}" << std::endl;
   Ordered("end");
   return 0;

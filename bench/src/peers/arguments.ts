@@ -1,27 +1,19 @@
 import { parseArgs } from 'node:util'
 import { UsageError } from '../arguments.js'
 import { HEADLINE_OPTIONS } from './headline.js'
-import { STEADY_MINUTES } from './workload.js'
 
 export interface Arguments {
   headline: boolean
   only: string[]
   workloads: string[]
-  /** The root of an earlier release's build. */
-  earlier: string | undefined
   rounds: number
   /** If undefined, the value is taken from the resumed results, or else from the default. */
   seconds: number | undefined
   bytesMax: number | undefined
-  /** Infinity if there is no limit. */
-  minutes: number
-  steadyMinutes: number
   resume: string | undefined
-  anew: boolean
   dir: string | undefined
   out: string | undefined
   render: string | undefined
-  countSyncs: boolean
   plan: boolean
   json: boolean
   list: boolean
@@ -38,21 +30,15 @@ public package registries into the user's cache directory. The written records a
   --headline           only what the README's table needs, including its jobs: five rounds of 1.5 s and at most 1024 MiB
   --only NAME...       only these peers, and the log itself (see --list)
   --workload NAME...   only these workloads (see --list)
-  --earlier RELEASE    also measure this earlier build of the log: a version such as 0.5.0, a commit, or a built directory
   --rounds N           rounds (7)
-  --minutes N          time limit, including setup; runs whole rounds, starting with the README's workloads
-  --steady-minutes N   length of the 'steady' workload for each peer that supports it (60)
-  --plan               install missing peers and print the estimated duration, without measuring
+  --plan               install missing peers, without measuring
   --resume FILE        continue these results, with their settings, until each workload has --rounds
-  --anew               with --resume and --workload: discard these workloads' earlier rounds, for example after
-                       a change to the log
   --seconds N          how long each run writes (5)
   --mebibytes-max N    limit on the payload written per run (4096)
   --dir PATH           measure on this directory's file system; uses a temporary subdirectory
   --out DIR            write benchmarks.md, benchmarks.json and plots there (docs/internals, for the repository's own page).
                        Until the run ends, completed rounds are saved in benchmarks.partial.json, for --resume
   --render FILE        regenerate the page from these results, without measuring
-  --count-syncs        add a run under strace for each peer, to count sync calls per acknowledged record
   --json               print the results on standard output and nothing else
   --list               list the peers and workloads
   --help               this text
@@ -67,24 +53,17 @@ export function parseArguments(words: readonly string[], names: { peers: string[
   const workloads = listed(values.workload)
   requireKnown('peer', only, names.peers)
   requireKnown('workload', workloads, names.workloads)
-  if (values.anew && (values.resume === undefined || workloads.length === 0))
-    throw new UsageError('--anew requires --resume and --workload')
   return {
     headline: values.headline,
     only,
     workloads,
-    earlier: values.earlier,
     rounds: positive('rounds', values.rounds, true) ?? ROUNDS,
     seconds: positive('seconds', values.seconds),
     bytesMax: inBytes(positive('mebibytes-max', values['mebibytes-max'])),
-    minutes: positive('minutes', values.minutes) ?? Number.POSITIVE_INFINITY,
-    steadyMinutes: positive('steady-minutes', values['steady-minutes']) ?? STEADY_MINUTES,
     resume: values.resume,
-    anew: values.anew,
     dir: values.dir,
     out: values.out,
     render: values.render,
-    countSyncs: values['count-syncs'],
     plan: values.plan,
     json: values.json,
     list: values.list,
@@ -96,19 +75,14 @@ const OPTIONS = {
   headline: { type: 'boolean', default: false },
   only: { type: 'string', multiple: true },
   workload: { type: 'string', multiple: true },
-  earlier: { type: 'string' },
   rounds: { type: 'string' },
   seconds: { type: 'string' },
   'mebibytes-max': { type: 'string' },
-  minutes: { type: 'string' },
-  'steady-minutes': { type: 'string' },
   resume: { type: 'string' },
-  anew: { type: 'boolean', default: false },
   plan: { type: 'boolean', default: false },
   dir: { type: 'string' },
   out: { type: 'string' },
   render: { type: 'string' },
-  'count-syncs': { type: 'boolean', default: false },
   json: { type: 'boolean', default: false },
   list: { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },

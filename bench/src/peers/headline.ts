@@ -39,8 +39,6 @@ export const HEADLINE_OPTIONS = [
   ...['--only', ...new Set(Object.values(RUNS).flat())],
 ]
 
-export const isHeadline = ({ name }: { name: string }): boolean => Object.hasOwn(RUNS, name)
-
 /** Marks the runs that the table does not need. Throws if a peer is not set up, because the table would lack a rival. */
 export function limitToHeadline(peers: readonly PeerResults[]): void {
   for (const { name, missing, workloads } of peers) {

@@ -26,7 +26,7 @@ async function main(): Promise<void> {
   if (partial !== undefined && chosen.resume === undefined && existsSync(partial))
     throw new UsageError(`${partial} contains an interrupted run; continue with --resume ${partial}, or remove it`)
   const tools = new SetUpTools(progress)
-  // Set up the renderer first, so that it cannot fail after hours of measuring.
+  // Set up the renderer first, so that it cannot fail after the measuring.
   const page = chosen.out === undefined || chosen.plan ? undefined : await openPage(chosen.out, tools)
   const results =
     chosen.render === undefined

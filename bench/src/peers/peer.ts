@@ -1,5 +1,5 @@
 import type { SetUpTools } from './set-up/tools.js'
-import type { Kind, Workload } from './workload.js'
+import type { Workload } from './workload.js'
 
 /** A system that is benchmarked against the log. Peers are defined in `peer/`. */
 export interface Peer {
@@ -16,8 +16,6 @@ export interface InstalledPeer {
   version: string
   /** Why the peer cannot meet this workload's requirements, or undefined if it can. */
   unable?(workload: Workload): string | undefined
-  /** Why the peer skips a kind of workload. Skipping `tail` also skips `steady`. `topics` covers workloads with several topics per producer. */
-  cannot?: Partial<Record<Kind | 'topics', string>>
   /** The workload's durability and depth, in terms of the peer's own options. */
   settings(workload: Workload): string
   /** Folder with the peer's Node packages. For the log, the root of its build. */

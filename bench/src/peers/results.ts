@@ -10,10 +10,8 @@ export const RESULTS_VERSION = 4
 export interface Results {
   version: typeof RESULTS_VERSION
   machine: Machine
-  /** For each workload that was not measured on `machine`, the machine on which it ran. */
-  machines?: Record<string, Machine>
   settings: {
-    /** Requested rounds per workload. A workload has fewer if time ran out. */
+    /** Requested rounds per workload. An interrupted run has fewer. */
     rounds: number
     seconds: number
     warmUpSeconds: number
@@ -68,13 +66,6 @@ export interface WorkloadResults {
   settings: string
   /** Why the workload was skipped or abandoned. */
   unable?: string
-  /** Sync calls, counted in a separate run with `--count-syncs`. */
-  syncs?: SyncCount
   /** One per round; null if it failed. Rounds with the same index ran back to back for all peers. */
   rounds: (Measurement | null)[]
-}
-
-export interface SyncCount {
-  calls: Record<string, number>
-  records: number
 }

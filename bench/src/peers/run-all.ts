@@ -1,22 +1,17 @@
 import { existsSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { UsageError } from '../arguments.js'
+import { join } from 'node:path'
 import { makeRunDirectory, removeTree } from '../disk.js'
 import type { Arguments } from './arguments.js'
-import { isHeadline, limitToHeadline, measureJobs } from './headline.js'
+import { limitToHeadline, measureJobs } from './headline.js'
 import { describeMachine } from './machine.js'
 import { encodePayloads, makePayloads } from './payloads.js'
 import { PEERS } from './peer/peers.js'
-import { CURRENT, earlierWalrusNode } from './peer/walrus-node.js'
-import type { Peer } from './peer.js'
 import { RESULTS_VERSION, type Results } from './results.js'
-import { readResults, resumeResults, without, writeResults } from './resume.js'
-import { type Contender, type Progress, setUpAll } from './run/contenders.js'
-import { estimateSeconds } from './run/estimate.js'
-import { describePlan, planOf, type Step, stepsWithin } from './run/plan.js'
-import { countSyncs, type RoundSettings, runRounds } from './run/rounds.js'
+import { readResults, resumeResults, writeResults } from './resume.js'
+import { type Progress, setUpAll } from './run/contenders.js'
+import { planOf, type RoundSettings, runRounds } from './run/rounds.js'
 import type { SetUpTools } from './set-up/tools.js'
-import { steadyWorkload, WORKLOADS, type Workload } from './workload.js'
+import { WORKLOADS, type Workload } from './workload.js'
 
 const SEED = 1
 const WARM_UP_SECONDS = 1
@@ -37,10 +32,9 @@ export async function runAll(
   process.on('exit', () => removeTree(directory))
   endAtSignals(kept, progress)
 
-  const workloads = chosenOf(WORKLOADS, chosen.workloads, earlier?.settings.workloads).map((workload) =>
-    workload.kind === 'steady' ? steadyWorkload(chosen.steadyMinutes) : workload,
-  )
-  const peers = peersOf(chosen, earlier)
+  const workloads = chosenOf(WORKLOADS, chosen.workloads, earlier?.settings.workloads)
+  // The log always runs, because it is the reference.
+  const peers = [PEERS[0], ...chosenOf(PEERS.slice(1), chosen.only, earlier?.peers)]
   const { contenders, results: found } = await setUpAll(peers, workloads, tools, progress)
   if (chosen.headline) limitToHeadline(found)
   const seconds = chosen.seconds ?? earlier?.settings.seconds ?? SECONDS
@@ -51,40 +45,20 @@ export async function runAll(
     settings: { rounds: chosen.rounds, seconds, warmUpSeconds: WARM_UP_SECONDS, bytesMax, seed: SEED, workloads },
     peers: found,
   }
-  const results =
-    earlier === undefined ? fresh : resumeResults(fresh, chosen.anew ? without(earlier, chosen.workloads) : earlier)
+  const results = earlier === undefined ? fresh : resumeResults(fresh, earlier)
   for (const contender of contenders)
     contender.results = results.peers.find(({ name }) => name === contender.peer.name) ?? contender.results
 
-  const settings = settingsOf(results, directory)
+  if (chosen.plan) return undefined
   const keep = (): void => void (kept !== undefined && writeResults(kept, results))
   results.jobs = earlier?.jobs
-  if (chosen.headline && !chosen.plan) {
+  if (chosen.headline) {
     results.jobs ??= await measureJobs(directory, chosen.rounds, progress)
     keep()
   }
-  const secondsMax = chosen.minutes * 60 - performance.now() / 1000
-  const plan = planWithin(results, contenders, workloads, settings, secondsMax, progress)
-  if (chosen.plan) return undefined
-  await runRounds(contenders, plan, settings, { secondsMax, keep }, progress)
-  if (chosen.countSyncs) await countSyncs(contenders, workloads, settings, progress)
+  await runRounds(contenders, planOf(results, workloads), settingsOf(results, directory), keep, progress)
   keep()
   return results
-}
-
-/** The log always runs, because it is the reference. An earlier build runs right after it, and with inline writers if the log does. */
-function peersOf(chosen: Arguments, resumed: Results | undefined): Peer[] {
-  const others = chosenOf(PEERS.slice(1), chosen.only, resumed?.peers)
-  if (chosen.earlier === undefined) return [PEERS[0], ...others]
-  const root = resolve(chosen.earlier)
-  if (!existsSync(join(root, 'dist/index.js')))
-    throw new UsageError(`--earlier needs a build with dist/index.js; ${root} has none`)
-  const [earlier, earlierInline] = earlierWalrusNode(root)
-  return [
-    PEERS[0],
-    earlier,
-    ...others.flatMap((peer) => (peer.name === CURRENT.inline ? [peer, earlierInline] : [peer])),
-  ]
 }
 
 /** Selects the items listed in `names`. If there are no names, selects the items that are in the earlier results, or else all items. */
@@ -112,35 +86,6 @@ function settingsOf({ settings }: Results, directory: string): RoundSettings {
       return path
     },
   }
-}
-
-function planWithin(
-  results: Results,
-  contenders: readonly Contender[],
-  workloads: readonly Workload[],
-  settings: RoundSettings,
-  secondsMax: number,
-  progress: Progress,
-): Step[] {
-  const roundsDone = ({ name }: Workload): number =>
-    Math.max(
-      0,
-      ...results.peers.flatMap((peer) =>
-        peer.workloads.map((found) => (found.workload === name ? found.rounds.length : 0)),
-      ),
-    )
-  const secondsOf = (workload: Workload): number => estimateSeconds(contenders, workload, settings)
-  const wanted = planOf(workloads, results.settings.rounds, isHeadline, roundsDone)
-  const plan = stepsWithin(wanted, secondsMax, secondsOf)
-  progress(
-    describePlan(
-      plan,
-      wanted.filter((step) => !plan.includes(step)),
-      secondsOf,
-    ),
-  )
-  if (plan.length === 0 && wanted.length > 0) throw new UsageError('--minutes is too short for a single round')
-  return plan
 }
 
 function endAtSignals(kept: string | undefined, progress: Progress): void {

@@ -35,7 +35,7 @@ type Rounds = readonly (Measurement | null)[]
 
 /**
  * Summarizes one of a peer's metrics over the rounds, and compares it with ours. Returns undefined unless most of the completed rounds have
- * the metric, so that a peer that rarely sustains a rate is not judged by its best rounds.
+ * the metric, so that a peer is not judged by a few of its rounds.
  */
 export function compare(
   rounds: Rounds,

@@ -1,32 +1,23 @@
-import { CANNOT_SUSTAIN, COLUMNS, cannotSustain } from './figures.js'
 import type { Peer } from './peer.js'
 import type { PeerResults, Results } from './results.js'
 import { compare, roundsOf, workloadOf } from './statistics.js'
-import type { Kind, Workload } from './workload.js'
+import type { Workload } from './workload.js'
 
 /** Formats the results for a terminal. */
 export function formatResults(results: Results): string {
   return results.settings.workloads.map((workload) => formatWorkload(results, workload)).join('\n\n')
 }
 
-function formatWorkload(results: Results, { name, title, kind }: Workload): string {
+function formatWorkload(results: Results, { name, title }: Workload): string {
   const ours = roundsOf(results, results.peers[0].name, name)
-  const lines = results.peers.map((peer) => `  ${peer.name.padEnd(26)} ${formatPeer(peer, name, kind, ours)}`)
+  const lines = results.peers.map((peer) => `  ${peer.name.padEnd(26)} ${formatPeer(peer, name, ours)}`)
   return [title, ...lines].join('\n')
 }
 
-function formatPeer(peer: PeerResults, workload: string, kind: Kind, ours: ReturnType<typeof roundsOf>): string {
+function formatPeer(peer: PeerResults, workload: string, ours: ReturnType<typeof roundsOf>): string {
   if (peer.missing !== undefined) return `not installed: ${peer.missing}`
   const found = workloadOf(peer, workload)
   if (found === undefined || found.unable !== undefined) return `not run: ${found?.unable ?? ''}`
-  if (kind !== 'rate') {
-    const figures = COLUMNS[kind].map(({ name, title, digits, load }) => {
-      if (cannotSustain(found.rounds, load)) return `${title} ${CANNOT_SUSTAIN}`
-      const value = compare(found.rounds, ours, (measurement) => measurement.figures?.[name] ?? null)?.median
-      return value === undefined ? undefined : `${title} ${value.toFixed(digits)}`
-    })
-    return figures.filter((figure) => figure !== undefined).join('  ') || 'no round succeeded'
-  }
   const rate = compare(found.rounds, ours, ({ recordsPerSecond }) => recordsPerSecond)
   const replay = compare(found.rounds, ours, ({ replayPerSecond }) => replayPerSecond)
   if (rate === undefined) return 'no round succeeded'

@@ -20,8 +20,6 @@ const assignment = {
   directory,
   durability: 'none',
   depth: 1000,
-  topicsEach: 1,
-  retainBytes: 0,
   packages: THIS_BUILD,
 } as Assignment
 const lines: WorkerLine<{ name: 'ready' } | { name: 'written' }, number | 'verify'>[] = []

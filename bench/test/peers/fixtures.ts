@@ -1,6 +1,6 @@
 import { type JobResults, RESULTS_VERSION, type Results } from '../../dist/peers/results.js'
 import type { Measurement } from '../../dist/peers/run/measure.js'
-import { SEED_WORKLOADS, WORKLOADS } from '../../dist/peers/workload.js'
+import { WORKLOADS } from '../../dist/peers/workload.js'
 
 export function measurement(recordsPerSecond: number, parts: Partial<Measurement> = {}): Measurement {
   return {
@@ -39,7 +39,7 @@ export const steadily = (recordsPerSecond: number, parts: Partial<Measurement> =
 
 /** Results for the log and four peers: one slower, one faster, one unable to run, and one not installed. */
 export function someResults(): Results {
-  const workload = SEED_WORKLOADS[0]
+  const workload = WORKLOADS[0]
   const peer = (name: string, title: string, rounds: (Measurement | null)[], unable?: string) => ({
     name,
     title,
@@ -61,10 +61,10 @@ export function someResults(): Results {
     settings: { rounds: 3, seconds: 2, warmUpSeconds: 1, bytesMax: 2 ** 30, seed: 1, workloads: [workload] },
     peers: [
       peer('walrus-node', 'Walrus for Node', [measurement(100), measurement(200), measurement(400)]),
-      peer('kafka', 'Kafka', [measurement(50), measurement(100), measurement(100)]),
-      peer('sonic-boom', 'sonic-boom', [measurement(200), null, measurement(1200)]),
-      peer('lmdb', 'lmdb', [], 'it cannot'),
-      { name: 'redis', title: 'Redis', about: '', version: null, missing: 'there is no apt-get', workloads: [] },
+      peer('kafka-tuned', 'Kafka', [measurement(50), measurement(100), measurement(100)]),
+      peer('write-stream', 'fs.WriteStream', [measurement(200), null, measurement(1200)]),
+      peer('better-sqlite3', 'better-sqlite3', [], 'it cannot'),
+      { name: 'rocksdb', title: 'RocksDB', about: '', version: null, missing: 'there is no apt-get', workloads: [] },
     ],
   }
 }

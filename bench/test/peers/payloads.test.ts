@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { decodePayloads, encodePayloads, firstValue, makePayloads, VALUES } from '../../dist/peers/payloads.js'
-import { SEED_PAYLOAD, SEED_WORKLOADS, topicNames, WORKLOADS } from '../../dist/peers/workload.js'
+import { SEED_PAYLOAD, topicNames, WORKLOADS } from '../../dist/peers/workload.js'
 
 const bytesOf = (seed: number): Buffer => Buffer.concat(makePayloads(seed, SEED_PAYLOAD))
 
@@ -51,7 +51,7 @@ describe('the workloads', () => {
     expect(topicNames(3)).toEqual(['topic-0', 'topic-1', 'topic-2'])
   })
 
-  it('include only one base workload that awaits each acknowledgement', () => {
-    expect(SEED_WORKLOADS.filter(({ depth }) => depth === 1).map(({ name }) => name)).toEqual(['each-1-wait'])
+  it('include only one workload that awaits each acknowledgement', () => {
+    expect(WORKLOADS.filter(({ depth }) => depth === 1).map(({ name }) => name)).toEqual(['each-1-wait'])
   })
 })

@@ -28,10 +28,9 @@ describe("the README's table", () => {
   it('compares the log with the strongest variant of each system', () => {
     const results = resultsOf('each-10', {
       'walrus-node': steadily(1200),
-      'walrus-node-earlier': steadily(9000),
+      'walrus-node-inline': steadily(9000),
       'walrus-rust-append': steadily(100),
-      'walrus-rust-batch': steadily(600),
-      kafka: steadily(1),
+      'walrus-rust-batch-mmap': steadily(600),
       'kafka-tuned': steadily(400),
     })
     expect(rowsOf(results)).toEqual(['| Ten threads append in bulk, synced | 1,200/s<br>2.0× original<br>3.0× Kafka |'])
@@ -105,6 +104,6 @@ describe('--headline', () => {
   })
 
   it('refuses to run without a peer', () => {
-    expect(() => limitToHeadline(someResults().peers)).toThrow('needs redis: there is no apt-get')
+    expect(() => limitToHeadline(someResults().peers)).toThrow('needs rocksdb: there is no apt-get')
   })
 })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Results } from '../../dist/peers/results.js'
-import { resumeResults, without } from '../../dist/peers/resume.js'
+import { resumeResults } from '../../dist/peers/resume.js'
 import { someResults } from './fixtures.js'
 
 /** Results before the first round. */
@@ -21,34 +21,28 @@ describe('resumed results', () => {
 
   it('keep peers and workloads that are no longer selected', () => {
     const fresh = freshResults()
-    fresh.peers = fresh.peers.filter(({ name }) => name !== 'kafka')
+    fresh.peers = fresh.peers.filter(({ name }) => name !== 'kafka-tuned')
     fresh.settings.workloads = [{ ...fresh.settings.workloads[0], name: 'another' }]
     for (const { workloads } of fresh.peers) for (const found of workloads) found.workload = 'another'
     const results = resumeResults(fresh, someResults())
-    expect(roundsOf(results, 'kafka')).toEqual([3])
+    expect(roundsOf(results, 'kafka-tuned')).toEqual([3])
     expect(roundsOf(results, 'walrus-node')).toEqual([0, 3])
     expect(results.settings.workloads.map(({ name }) => name)).toEqual(['another', 'none-10'])
   })
 
   it('list workloads in the order of a full run, regardless of which was measured last', () => {
     const fresh = freshResults()
-    fresh.settings.workloads = [{ ...fresh.settings.workloads[0], name: 'payload-1048576' }]
+    fresh.settings.workloads = [{ ...fresh.settings.workloads[0], name: 'each-10' }]
     expect(resumeResults(fresh, someResults()).settings.workloads.map(({ name }) => name)).toEqual([
       'none-10',
-      'payload-1048576',
+      'each-10',
     ])
   })
 
   it('keep the rounds of a peer that can no longer be set up', () => {
     const fresh = freshResults()
     fresh.peers[1] = { ...fresh.peers[1], version: null, missing: 'no network', workloads: [] }
-    expect(roundsOf(resumeResults(fresh, someResults()), 'kafka')).toEqual([3])
-  })
-
-  it('have no rounds for a workload that was discarded', () => {
-    const results = resumeResults(freshResults(), without(someResults(), ['none-10']))
-    expect(roundsOf(results, 'walrus-node')).toEqual([0])
-    expect(roundsOf(results, 'kafka')).toEqual([0])
+    expect(roundsOf(resumeResults(fresh, someResults()), 'kafka-tuned')).toEqual([3])
   })
 
   it('allow a failed peer to be retried', () => {
@@ -57,17 +51,6 @@ describe('resumed results', () => {
     const [, kafka] = resumeResults(freshResults(), earlier).peers
     expect(kafka.workloads[0]).toMatchObject({ rounds: [null] })
     expect(kafka.workloads[0].unable).toBeUndefined()
-  })
-
-  it('keep workloads that were measured on another machine, but accept no more rounds for them', () => {
-    const fresh = freshResults()
-    fresh.machine.system = 'Linux 7'
-    fresh.settings.workloads = [{ ...fresh.settings.workloads[0], name: 'another' }]
-    const results = resumeResults(fresh, someResults())
-    expect(results.machines).toEqual({ 'none-10': someResults().machine })
-    const again = { ...freshResults(), machine: fresh.machine }
-    expect(() => resumeResults(again, results)).toThrow('the machine: A processor, 2 cores, Linux 6')
-    expect(resumeResults(again, without(results, ['none-10'])).machines).toBeUndefined()
   })
 
   it('are rejected if the machine, run length or peer version differs', () => {
@@ -79,6 +62,8 @@ describe('resumed results', () => {
     expect(() => resumeResults(longer, someResults())).toThrow('the settings: 2 s after a warm-up of 1 s')
     const newer = freshResults()
     newer.peers[1].version = '2.0.0'
-    expect(() => resumeResults(newer, someResults())).toThrow('kafka: 1.2.3 in the resumed results, but 2.0.0 here')
+    expect(() => resumeResults(newer, someResults())).toThrow(
+      'kafka-tuned: 1.2.3 in the resumed results, but 2.0.0 here',
+    )
   })
 })

@@ -13,7 +13,6 @@ use walrus_rust::{FsyncSchedule, ReadConsistency, Walrus};
 struct Assignment {
     directory: String,
     topics: Vec<String>,
-    topics_each: usize,
     durability: String,
     depth: usize,
     seconds: f64,
@@ -21,7 +20,6 @@ struct Assignment {
     records_max: u64,
     payloads: String,
     sample_ms: u64,
-    written: Vec<u64>,
 }
 
 /// The crate's limit on batch size.
@@ -50,28 +48,18 @@ fn main() {
         std::env::set_var("WALRUS_DATA_DIR", &assignment.directory);
         std::env::set_var("WALRUS_QUIET", "1");
     }
-    let schedule = match assignment.durability.as_str() {
-        "none" => FsyncSchedule::NoFsync,
-        "each" => FsyncSchedule::SyncEach,
-        _ => FsyncSchedule::Milliseconds(1000),
-    };
+    let schedule = if assignment.durability == "each" { FsyncSchedule::SyncEach } else { FsyncSchedule::NoFsync };
     let consistency = ReadConsistency::AtLeastOnce { persist_every: PERSIST_EVERY };
     let walrus = Arc::new(
         Walrus::with_consistency_and_schedule(consistency, schedule).expect("the log can be opened"),
     );
     let values: Values = Arc::new(read_values(&assignment.payloads));
-    // After a kill, recovery is complete once the log is open.
-    let records = if assignment.written.is_empty() {
-        write(&assignment, &walrus, &values, is_batch)
-    } else {
-        say("{\"event\":\"ready\"}");
-        assignment.written.clone()
-    };
+    let records = write(&assignment, &walrus, &values, is_batch);
 
     ordered("replay");
     let from = Instant::now();
     for index in 0..assignment.topics.len() {
-        replay(&walrus, &topics_of(&assignment, index), &values, index, records[index]);
+        replay(&walrus, &assignment.topics[index], &values, index, records[index]);
     }
     say(&format!(
         "{{\"event\":\"replayed\",\"records\":{},\"seconds\":{}}}",
@@ -97,18 +85,14 @@ fn write(assignment: &Assignment, walrus: &Arc<Walrus>, values: &Values, is_batc
             let (warmed, start, assignment) = (warmed.clone(), start.clone(), assignment.clone());
             std::thread::spawn(move || {
                 let producer = Producer { walrus, values, index, is_batch, depth: assignment.depth };
-                let warm = [format!("warm-{index}")];
-                producer.produce(&warm, 0, assignment.records_max, &is_warm, &counts[index]);
-                let topics = topics_of(&assignment, index);
-                let earlier = earlier_of(&assignment);
-                producer.produce(&topics, 0, earlier, &is_over, &counts[index]);
+                producer.produce(&format!("warm-{index}"), assignment.records_max, &is_warm, &counts[index]);
                 counts[index].store(0, Ordering::Relaxed);
                 warmed.wait();
                 start.wait();
                 let from = Instant::now();
                 let (records, bytes) =
-                    producer.produce(&topics, earlier, assignment.records_max, &is_over, &counts[index]);
-                (earlier + records, bytes, from, Instant::now())
+                    producer.produce(&assignment.topics[index], assignment.records_max, &is_over, &counts[index]);
+                (records, bytes, from, Instant::now())
             })
         })
         .collect();
@@ -126,28 +110,13 @@ fn write(assignment: &Assignment, walrus: &Arc<Walrus>, values: &Values, is_batc
     let records: Vec<u64> = results.iter().map(|result| result.0).collect();
     let bytes: u64 = results.iter().map(|result| result.1).sum();
     say(&format!(
-        "{{\"event\":\"written\",\"records\":{:?},\"earlier\":{},\"bytes\":{},\"seconds\":{},\"samples\":{:?}}}",
+        "{{\"event\":\"written\",\"records\":{:?},\"bytes\":{},\"seconds\":{},\"samples\":{:?}}}",
         records,
-        earlier_of(assignment) * records.len() as u64,
         bytes,
         (last - first).as_secs_f64(),
         samples
     ));
     records
-}
-
-/// The topics that one producer writes to, round-robin.
-fn topics_of(assignment: &Assignment, index: usize) -> Vec<String> {
-    let topic = &assignment.topics[index];
-    match assignment.topics_each {
-        1 => vec![topic.clone()],
-        count => (0..count).map(|number| format!("{topic}-{number}")).collect(),
-    }
-}
-
-/// If a producer has several topics, each gets its first record before timing starts.
-fn earlier_of(assignment: &Assignment) -> u64 {
-    if assignment.topics_each == 1 { 0 } else { assignment.topics_each as u64 }
 }
 
 struct Producer {
@@ -159,17 +128,8 @@ struct Producer {
 }
 
 impl Producer {
-    /// Continues after `earlier` records, which is either zero or one per topic.
-    fn produce(
-        &self,
-        topics: &[String],
-        earlier: u64,
-        records_max: u64,
-        is_over: &AtomicBool,
-        count: &AtomicU64,
-    ) -> (u64, u64) {
-        let mut next = (first_value(self.index, self.values.len()) + earlier as usize) % self.values.len();
-        let mut turn = 0;
+    fn produce(&self, topic: &str, records_max: u64, is_over: &AtomicBool, count: &AtomicU64) -> (u64, u64) {
+        let mut next = first_value(self.index, self.values.len());
         let (mut records, mut bytes) = (0u64, 0u64);
         let depth = self.depth.min(BATCH_RECORDS_MAX);
         let mut batch: Vec<&[u8]> = Vec::with_capacity(depth);
@@ -181,12 +141,11 @@ impl Producer {
                     bytes += self.values[next].len() as u64;
                     next = (next + 1) % self.values.len();
                 }
-                self.walrus.batch_append_for_topic(&topics[0], &batch).expect("a batch is accepted");
+                self.walrus.batch_append_for_topic(topic, &batch).expect("a batch is accepted");
                 records += depth as u64;
             } else {
                 let value = &self.values[next];
-                self.walrus.append_for_topic(&topics[turn], value).expect("a record is accepted");
-                turn = if turn + 1 == topics.len() { 0 } else { turn + 1 };
+                self.walrus.append_for_topic(topic, value).expect("a record is accepted");
                 bytes += value.len() as u64;
                 next = (next + 1) % self.values.len();
                 records += 1;
@@ -197,23 +156,21 @@ impl Producer {
     }
 }
 
-fn replay(walrus: &Walrus, topics: &[String], values: &[Vec<u8>], index: usize, records: u64) {
+fn replay(walrus: &Walrus, topic: &str, values: &[Vec<u8>], index: usize, records: u64) {
     let mut count = 0u64;
-    for (turn, topic) in topics.iter().enumerate() {
-        let mut next = (first_value(index, values.len()) + turn) % values.len();
-        loop {
-            let entries = walrus.batch_read_for_topic(topic, READ_BYTES, true).expect("a topic can be read");
-            if entries.is_empty() {
-                break;
-            }
-            for entry in &entries {
-                assert!(entry.data == values[next], "{topic}: record {count} differs from what was sent");
-                next = (next + topics.len()) % values.len();
-                count += 1;
-            }
+    let mut next = first_value(index, values.len());
+    loop {
+        let entries = walrus.batch_read_for_topic(topic, READ_BYTES, true).expect("a topic can be read");
+        if entries.is_empty() {
+            break;
+        }
+        for entry in &entries {
+            assert!(entry.data == values[next], "{topic}: record {count} differs from what was sent");
+            next = (next + 1) % values.len();
+            count += 1;
         }
     }
-    assert!(count == records, "{}: {count} records were read, but {records} were acknowledged", topics[0]);
+    assert!(count == records, "{topic}: {count} records were read, but {records} were acknowledged");
 }
 
 fn sample_until_over<Result>(

@@ -1,9 +1,8 @@
 /** The driver process for all peers that run in Node (see `protocol.ts`). Arguments: the engine's name, and the path of the assignment. */
 import { Conversation } from './conversation.js'
-import { watchLoop } from './event-loop.js'
 import { runProducers } from './producers.js'
 
 const [engineName, assignmentPath] = process.argv.slice(2)
 const conversation = new Conversation(engineName, assignmentPath)
-await (conversation.assignment.kind === 'loop' ? watchLoop : runProducers)(conversation)
+await runProducers(conversation)
 process.exit(0)

@@ -14,23 +14,19 @@ export class Source {
   #count = 0
   #bytes = 0
 
-  /**
-   * Another thread sets `words[stopAt]` when time is up. The count is published in `words[countAt]`. `earlier` is the number of records
-   * that the producer has already sent.
-   */
+  /** Another thread sets `words[stopAt]` when time is up. The count is published in `words[countAt]`. */
   constructor(
     values: readonly Uint8Array[],
     producer: number,
     recordsMax: number,
     control: { words: Int32Array; stopAt: number; countAt: number },
-    earlier = 0,
   ) {
     this.#values = values
     this.#words = control.words
     this.#stopAt = control.stopAt
     this.#countAt = control.countAt
     this.#recordsMax = recordsMax
-    this.#next = (firstValue(producer, values.length) + earlier) % values.length
+    this.#next = firstValue(producer, values.length)
   }
 
   get isOver(): boolean {
@@ -62,13 +58,6 @@ export class Source {
     return values
   }
 
-  /** Counts records that the producer sent from its own buffer without calling `take`. `records` must be a multiple of the number of values. */
-  countRepeated(records: number, bytes: number): void {
-    this.#count += records
-    this.#bytes += bytes
-    this.publish()
-  }
-
   publish(): void {
     Atomics.store(this.#words, this.#countAt, this.#count)
   }
@@ -78,29 +67,19 @@ export class Source {
 export class Expectation {
   readonly #values: readonly Buffer[]
   readonly #topic: string
-  readonly #first: number
   #next: number
-  #step = 1
   #count = 0
 
   constructor(values: readonly Uint8Array[], producer: number, topic: string) {
     this.#values = values.map((value) => Buffer.from(value.buffer, value.byteOffset, value.byteLength))
-    this.#first = firstValue(producer, values.length)
-    this.#next = this.#first
+    this.#next = firstValue(producer, values.length)
     this.#topic = topic
-  }
-
-  /** Moves to the start of the topic with index `topic`. `topics` is the number of topics that the producer wrote to round-robin. */
-  turnTo(topic: number, topics: number): void {
-    this.#next = (this.#first + topic) % this.#values.length
-    this.#step = topics % this.#values.length
   }
 
   take(value: Uint8Array): void {
     if (!this.#values[this.#next].equals(value))
       throw new Error(`${this.#topic}: record ${this.#count} differs from what was sent`)
-    const next = this.#next + this.#step
-    this.#next = next < this.#values.length ? next : next - this.#values.length
+    this.#next = this.#next + 1 === this.#values.length ? 0 : this.#next + 1
     this.#count++
   }
 

@@ -17,7 +17,7 @@ export async function warmUp(
   const topic = `warm-${producer}`
   const directory = join(assignment.directory, topic)
   mkdirSync(directory)
-  const store = await engine.open({ assignment: { ...assignment, directory, topicsEach: 1 }, shared, topic })
+  const store = await engine.open({ assignment: { ...assignment, directory }, shared, topic })
   const { count } = await produce(store)
   const expectation = new Expectation(values, producer, topic)
   await store.replay(expectation)

@@ -2,25 +2,17 @@
 import { median } from '../../figure.js'
 import type { PeerResults, Results } from '../results.js'
 import { compare, ratesOf, workloadOf } from '../statistics.js'
-import { PAYLOAD_WORKLOADS, SCALING_WORKLOADS, TOPIC_WORKLOADS, type Workload } from '../workload.js'
+import type { Workload } from '../workload.js'
 import { BAR_STEP, type Chart, COLOURS, colourByPeer, frame, isInColour, linesByPeer, type Theme } from './chart.js'
-import { figureCharts } from './figure-charts.js'
 
 export function chartsOf(results: Results, theme: Theme): Chart[] {
   const { workloads } = results.settings
-  const bars = workloads
-    .filter((workload) => workload.kind === 'rate' && !isLine(workload))
-    .map((workload) => barChart(results, workload, theme))
+  const bars = workloads.map((workload) => barChart(results, workload, theme))
   const overTime = workloads
     .filter(({ name }) => name === 'none-10' || name === 'each-10')
     .map((workload) => timeChart(results, workload, theme))
-  const lines = [scalingChart(results, theme), payloadChart(results, theme), topicChart(results, theme)]
-  return [...bars, ...figureCharts(results, theme), ...overTime, ...lines].filter((chart) => chart !== undefined)
+  return [...bars, ...overTime].filter((chart) => chart !== undefined)
 }
-
-/** Whether the workload is one point of a line chart, and so has no chart of its own. */
-const isLine = (workload: Workload): boolean =>
-  [...SCALING_WORKLOADS, ...PAYLOAD_WORKLOADS, ...TOPIC_WORKLOADS].some(({ name }) => name === workload.name)
 
 interface Rate {
   peer: string
@@ -77,11 +69,7 @@ function timeChart(results: Results, workload: Workload, theme: Theme): Chart | 
     name: `time-${workload.name}`,
     title: `${workload.title}: throughput over time`,
     alternative: `Throughput over time of ${[...new Set(values.map(({ peer }) => peer))].join(', ')}, ${workload.title}`,
-    specification: linesByPeer(theme, `${workload.title}: throughput over time`, values, {
-      x: { field: 'seconds', type: 'quantitative', title: 'seconds' },
-      y: { field: 'rate', type: 'quantitative', title: 'records/s' },
-      mark: { interpolate: 'monotone' },
-    }),
+    specification: linesByPeer(theme, `${workload.title}: throughput over time`, values),
   }
 }
 
@@ -93,49 +81,4 @@ function samplesOf(peer: PeerResults, workload: string): { seconds: number; rate
   const distance = ({ recordsPerSecond }: { recordsPerSecond: number }): number => Math.abs(recordsPerSecond - middle)
   const round = rounds.reduce((best, other) => (distance(other) < distance(best) ? other : best))
   return ratesOf(round).map((rate, index) => ({ seconds: ((index + 1) * round.sampleMs) / 1000, rate }))
-}
-
-function scalingChart(results: Results, theme: Theme): Chart | undefined {
-  const points = SCALING_WORKLOADS.flatMap(({ name, producers }) =>
-    ratesByPeer(results, name).map(({ peer, rate }) => ({ peer, x: producers, y: rate })),
-  )
-  return lineChart(points, theme, { name: 'scaling', title: 'no fsync, by producers', x: 'producers', y: 'records/s' })
-}
-
-function payloadChart(results: Results, theme: Theme): Chart | undefined {
-  const points = PAYLOAD_WORKLOADS.flatMap(({ name, payload }) =>
-    ratesByPeer(results, name).map(({ peer, rate }) => ({ peer, x: payload.most, y: (rate * payload.most) / 1e6 })),
-  )
-  const titles = { title: 'no fsync, 2 producers, by size of the payload', x: 'bytes of a payload', y: 'MB/s' }
-  return lineChart(points, theme, { name: 'payloads', ...titles })
-}
-
-/** Plots the rate by topic count. Only the peers that ran the many-topic workloads are included. */
-function topicChart(results: Results, theme: Theme): Chart | undefined {
-  const many = TOPIC_WORKLOADS.flatMap(({ name, topicsEach = 1 }) =>
-    ratesByPeer(results, name).map(({ peer, rate }) => ({ peer, x: topicsEach, y: rate })),
-  )
-  const one = ratesByPeer(results, SCALING_WORKLOADS[0].name)
-    .filter(({ peer }) => many.some((point) => point.peer === peer))
-    .map(({ peer, rate }) => ({ peer, x: 1, y: rate }))
-  const titles = { title: 'no fsync, 1 producer, by topics that it writes to in turn', x: 'topics', y: 'records/s' }
-  return lineChart([...one, ...many], theme, { name: 'topics', ...titles })
-}
-
-function lineChart(
-  values: { peer: string; x: number; y: number }[],
-  theme: Theme,
-  { name, title, x, y }: { name: string; title: string; x: string; y: string },
-): Chart | undefined {
-  if (values.length === 0) return undefined
-  return {
-    name,
-    title,
-    alternative: `${y}, ${title}`,
-    specification: linesByPeer(theme, title, values, {
-      x: { field: 'x', type: 'quantitative', scale: { type: 'log', base: 2 }, title: x },
-      y: { field: 'y', type: 'quantitative', title: y },
-      mark: { point: true },
-    }),
-  }
 }

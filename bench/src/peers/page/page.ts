@@ -1,14 +1,14 @@
 import { median } from '../../figure.js'
 import { EMPTY } from '../../process-start.js'
-import { isHeadline } from '../headline.js'
 import type { Results, StartResults } from '../results.js'
 import type { Measurement } from '../run/measure.js'
+import { roundsOf } from '../statistics.js'
 import { formatRatio, formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
 import type { Chart } from './chart.js'
 import { jobsSection } from './jobs-section.js'
 import { picture, table } from './markdown.js'
-import { aroundRounds, capital, isOf, joined, machineWords, measuredOf, winnersOf } from './sections.js'
+import { capital, countOf, isOf, joined, machineWords, measuredOf, winnersOf } from './sections.js'
 import { TABLES_FILE } from './tables-page.js'
 
 const MEBIBYTE = 2 ** 20
@@ -21,9 +21,7 @@ export function pageOf(results: Results, charts: readonly Chart[], plots: string
   return joined([
     headOf(plots),
     machineSection(results),
-    ...measuredOf(results)
-      .filter(isHeadline)
-      .map((workload) => plotSection(results, workload, charts, plots)),
+    ...measuredOf(results).map((workload) => plotSection(results, workload, charts, plots)),
     peerSection(results),
     METHOD,
     jobsSection(results.jobs),
@@ -47,7 +45,7 @@ function machineSection(results: Results): string {
     '## Appends\n',
     machineWords(machine),
     `Each run writes for ${seconds} s, or ${formatWhole(bytesMax / MEBIBYTE)} MiB of payload, whichever comes first.`,
-    `Payloads are ${least} to ${most} bytes unless stated otherwise.`,
+    `Payloads are ${least} to ${most} bytes.`,
     ...besideRuns(results),
   ].join('\n')
 }
@@ -72,7 +70,7 @@ function plotSection(results: Results, workload: Workload, charts: readonly Char
   return [
     `### ${capital(workload.title)}`,
     ...charts.filter((chart) => isOf(workload, chart)).map((chart) => picture(chart, plots)),
-    ...aroundRounds(results, workload),
+    `Medians over ${countOf(roundsOf(results, results.peers[0].name, workload.name).length)}.`,
     ...winnersOf(results, workload),
   ].join('\n\n')
 }

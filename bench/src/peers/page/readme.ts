@@ -16,10 +16,10 @@ const END = '<!-- benchmarks: end -->'
 /** Rounds that differ by more than this factor get their range shown. */
 const NOISY_FACTOR = 1.5
 
-/** The peers of each system. `db_bench` is left out, because its threads all write the same keys, and it does not verify what it reads. */
+/** The peers of each system. */
 const SYSTEMS = {
-  original: ['walrus-rust-append', 'walrus-rust-append-mmap', 'walrus-rust-batch', 'walrus-rust-batch-mmap'],
-  Kafka: ['kafka', 'kafka-tuned'],
+  original: ['walrus-rust-append', 'walrus-rust-append-mmap', 'walrus-rust-batch-mmap'],
+  Kafka: ['kafka-tuned'],
   RocksDB: ['rocksdb', 'rocksdb-log'],
   SQLite: ['better-sqlite3'],
 }

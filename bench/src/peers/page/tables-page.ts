@@ -1,13 +1,11 @@
-import { isHeadline } from '../headline.js'
 import type { PeerResults, Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
 import { type Comparison, compare, roundsOf, workloadOf } from '../statistics.js'
 import { formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
 import type { Chart } from './chart.js'
-import { figureRows } from './figure-rows.js'
 import { picture, table } from './markdown.js'
-import { aroundRounds, capital, isMeasured, isOf, joined, measuredOf, times, winnersOf } from './sections.js'
+import { capital, isOf, joined, measuredOf, times } from './sections.js'
 
 const MEBIBYTE = 2 ** 20
 const MILLION = 1e6
@@ -20,25 +18,14 @@ This page is generated together with [benchmarks.md](../benchmarks.md), which ha
 export function tablesOf(results: Results, charts: readonly Chart[]): string {
   return joined([
     TABLES_HEAD,
-    ...measuredOf(results).map((workload) => tableSection(results, workload, charts)),
-    unmeasuredSection(results),
+    ...measuredOf(results).map((workload) => tableSection(results, workload)),
     ...chartsBeside(results, charts).map((chart) => `## ${capital(chart.title)}\n\n${picture(chart, '.')}`),
     settingsSection(results),
-    syncSection(results),
   ])
 }
 
-function tableSection(results: Results, workload: Workload, charts: readonly Chart[]): string {
-  const { kind, name } = workload
-  const own = isHeadline(workload) ? [] : charts.filter((chart) => isOf(workload, chart))
-  const rest = isHeadline(workload) ? [] : [...aroundRounds(results, workload), ...winnersOf(results, workload)]
-  return [
-    `## ${capital(workload.title)}`,
-    ...own.map((chart) => picture(chart, '.')),
-    kind === 'rate' ? rateTable(results, workload) : figureRows(results, name, kind),
-    ...rest,
-    ...notRun(results, workload),
-  ].join('\n\n')
+function tableSection(results: Results, workload: Workload): string {
+  return [`## ${capital(workload.title)}`, rateTable(results, workload), ...notRun(results, workload)].join('\n\n')
 }
 
 function rateTable(results: Results, workload: Workload): string {
@@ -109,17 +96,9 @@ function whyNotRun(peer: PeerResults, workload: string, roundsMax: number): stri
   return count < roundsMax ? `${count} of ${roundsMax} rounds; the rest failed or were not run` : undefined
 }
 
-/** The charts that span several workloads or have no section. */
+/** The charts that the main page does not show. */
 function chartsBeside(results: Results, charts: readonly Chart[]): Chart[] {
   return charts.filter((chart) => !results.settings.workloads.some((workload) => isOf(workload, chart)))
-}
-
-/** Lists the workloads that did not fit into the time limit. */
-function unmeasuredSection(results: Results): string {
-  const left = results.settings.workloads.filter((workload) => !isMeasured(results, workload))
-  if (left.length === 0) return ''
-  const titles = left.map(({ name, title }) => `- ${title} (\`${name}\`)`).join('\n')
-  return `## Not measured yet\n\nTo measure these workloads, pass the results file to \`--resume\`.\n\n${titles}`
 }
 
 function settingsSection({ peers }: Results): string {
@@ -129,23 +108,3 @@ function settingsSection({ peers }: Results): string {
   })
   return `## Settings\n\n${table(['peer', 'settings, by workload'], rows)}`
 }
-
-function syncSection(results: Results): string {
-  const rows = results.peers.flatMap((peer) =>
-    peer.workloads.flatMap(({ workload, syncs }) => {
-      if (syncs === undefined) return []
-      const calls = Object.entries(syncs.calls).map(([name, count]) => `${name} ${formatWhole(count)}`)
-      const sum = Object.values(syncs.calls).reduce((total, count) => total + count, 0)
-      const perSync = sum === 0 ? '' : (syncs.records / sum).toFixed(1)
-      return [[peer.title, workload, formatWhole(syncs.records), calls.join(', ') || 'none', perSync]]
-    }),
-  )
-  if (rows.length === 0) return ''
-  const headings = ['peer', 'workload', 'acknowledged records', 'sync calls', 'records per sync']
-  return `## Syncs per acknowledgement\n\n${SYNCS}\n\n${table(headings, rows)}`
-}
-
-const SYNCS = `These counts show whether the peers provide the same durability. They come from separate runs under \`strace\` (\`--count-syncs\`), and cover
-the driver and the server from the first record to the last acknowledgement. A peer that acknowledges records one at a time needs one sync
-per record; a peer that batches needs fewer. The counts exclude syncs through io_uring, and writes to files opened for synchronous I/O.
-Walrus' \`fd\` backend uses both.`

@@ -2,12 +2,10 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { VALUES } from '../payloads.js'
-import type { InstalledPeer, Peer, ServerPlan } from '../peer.js'
+import type { Peer, ServerPlan } from '../peer.js'
 import { freePort } from '../run/child.js'
 import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability, Workload } from '../workload.js'
-import { ONE_TOPIC } from './one-topic.js'
 
 export const VERSION = '4.1.0'
 /** The broker's default heap in Kafka's start scripts. */
@@ -22,75 +20,43 @@ export const JVM = [
 ]
 /** The same heap size as in `kafka-producer-perf-test.sh`. The JVM's default, a quarter of the RAM, would inflate Kafka's memory figure. */
 const CLIENT_MEBIBYTES = 512
-const TUNED_BUFFER_MEBIBYTES = 64
+const BUFFER_MEBIBYTES = 64
 const FLUSH: Record<Durability, string> = {
   none: 'flush left to the system, as by default',
   each: 'flush.messages=1',
-  second: 'flush.ms=1000',
 }
 /** JIT warm-up time for both JVMs. On two cores, their compilers take most of the CPU time at first. */
 const WARM_UP_SECONDS = 20
 export const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
 
-export const kafka: readonly Peer[] = [
-  kafkaPeer(
-    'original',
-    'kafka',
-    'Kafka',
-    'One KRaft broker, with the Java client configured as in the original Walrus benchmark: acks=all, linger 0, batches of 16,384 bytes, one client for all threads.',
-    () => 'linger.ms=0, batch.size=16384, 32 MiB of buffer for all',
-  ),
-  kafkaPeer(
-    'tuned',
-    'kafka-tuned',
-    'Kafka, tuned',
+/** The client settings of the original Walrus benchmark (one client, linger 0, batches of 16 KiB) are slower. */
+export const kafka: Peer = {
+  name: 'kafka-tuned',
+  title: 'Kafka, tuned',
+  about:
     'One KRaft broker, with one Java client per producer: acks=all, linger 5 ms, batches of 256 KiB, or of 1 MiB if each batch is synced.',
-    ({ kind, durability }) =>
-      `linger.ms=${kind === 'tail' || kind === 'steady' ? 0 : 5}, batch.size=${durability === 'each' ? 1_048_576 : 262_144}, ${TUNED_BUFFER_MEBIBYTES} MiB of buffer each`,
-  ),
-]
-
-type Mode = 'original' | 'tuned'
-
-function kafkaPeer(
-  mode: Mode,
-  name: string,
-  title: string,
-  about: string,
-  settings: (workload: Workload) => string,
-): Peer {
-  return {
-    name,
-    title,
-    about,
-    async setUp(tools): Promise<InstalledPeer> {
-      const classPath = classPathOf(await prepareKafka(tools))
-      return {
-        version: VERSION,
-        cannot: {
-          loop: 'this benchmark uses its Java client',
-          topics: ONE_TOPIC,
-          ...(mode === 'tuned' ? { steady: 'the hour-long run needs only one Kafka configuration' } : {}),
-        },
-        warmUpSeconds: WARM_UP_SECONDS,
-        settings: (workload) =>
-          `${FLUSH[workload.durability]}, ${settings(workload)}${workload.depth === 1 ? ', one in flight' : ''}`,
-        driver: (workload) => ({
-          file: 'java',
-          arguments: [`-Xmx${clientMebibytes(mode, workload)}m`, ...JVM, '-cp', classPath, 'Driver', mode],
-        }),
-        server: (_workload, directory, port) => brokerPlan(classPath, directory, port),
-      }
-    },
-  }
+  async setUp(tools) {
+    const classPath = classPathOf(await prepareKafka(tools))
+    return {
+      version: VERSION,
+      warmUpSeconds: WARM_UP_SECONDS,
+      settings: ({ durability, depth }) =>
+        `${FLUSH[durability]}, linger.ms=${depth === 1 ? 0 : 5}, batch.size=${durability === 'each' ? 1_048_576 : 262_144}, ` +
+        `${BUFFER_MEBIBYTES} MiB of buffer each${depth === 1 ? ', one in flight' : ''}`,
+      driver: (workload) => ({
+        file: 'java',
+        arguments: [`-Xmx${clientMebibytes(workload)}m`, ...JVM, '-cp', classPath, 'Driver'],
+      }),
+      server: (_workload, directory, port) => brokerPlan(classPath, directory, port),
+    }
+  },
 }
 
-/** The client's heap size. It includes room for each producer's buffer, and for the payload file both before and after it is unpacked. */
-export function clientMebibytes(mode: Mode, { producers, payload, durability }: Workload): number {
+/** The client's heap size, with room for each producer's buffer. */
+export function clientMebibytes({ producers, durability }: Workload): number {
   // A 1 MiB batch slightly exceeds one heap region, so it occupies two.
   const room = durability === 'each' ? 2 : 1
-  const buffers = mode === 'tuned' ? producers * TUNED_BUFFER_MEBIBYTES * room : 0
-  return CLIENT_MEBIBYTES + buffers + Math.floor((3 * VALUES * payload.most) / 2 ** 20)
+  return CLIENT_MEBIBYTES + producers * BUFFER_MEBIBYTES * room
 }
 
 export const classPathOf = (folder: string): string => `${join(folder, 'lib')}/*:${join(folder, 'classes')}`
@@ -100,7 +66,7 @@ export function prepareKafka(tools: SetUpTools): Promise<string> {
     const copy = ['-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib', '-DincludeScope=runtime']
     await tools.run('mvn', copy, { cwd: folder })
     mkdirSync(join(folder, 'classes'))
-    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'Tail.java', 'ClusterDriver.java'], {
+    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'ClusterDriver.java'], {
       cwd: folder,
     })
   })
@@ -144,11 +110,6 @@ function brokerProperties(directory: string, port: number, controllerPort: numbe
     'offsets.topic.replication.factor': 1,
     'transaction.state.log.replication.factor': 1,
     'transaction.state.log.min.isr': 1,
-    // How often `flush.ms` is checked. By default it is practically never checked.
-    'log.flush.scheduler.interval.ms': 100,
-    // By default, retention is checked every five minutes, and deleted segments stay for another minute.
-    'log.retention.check.interval.ms': 5000,
-    'log.segment.delete.delay.ms': 1000,
     'message.max.bytes': 4 * 2 ** 20,
   })
     .map(([name, value]) => `${name}=${value}\n`)

@@ -3,8 +3,8 @@ import type { Command } from '../peer.js'
 
 const DRIVER = fileURLToPath(new URL('../node-driver/driver.js', import.meta.url))
 /**
- * Size of libuv's thread pool, on which the packages write and sync. Each sync occupies a thread, so the default of four threads would make
- * sixteen producers wait for each other.
+ * Size of libuv's thread pool, on which `fs.WriteStream` writes and syncs. Each sync occupies a thread, so the default of four threads would make
+ * ten producers wait for each other.
  */
 const POOL_THREADS = 32
 

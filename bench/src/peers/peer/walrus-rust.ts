@@ -6,7 +6,6 @@ const VERSION = '0.2.0'
 const SCHEDULE: Record<Durability, string> = {
   none: 'FsyncSchedule::NoFsync',
   each: 'FsyncSchedule::SyncEach',
-  second: 'FsyncSchedule::Milliseconds(1000)',
 }
 
 /** The crate's limit on batch size. */
@@ -23,11 +22,10 @@ const ABOUT: Record<Call, string> = {
     '`batch_append_for_topic`, with all in-flight records in one batch and one thread per producer. It syncs every batch before it returns, regardless of the fsync schedule.',
 }
 
-/** Four variants of the original crate: each of its two append calls on each of its two storage backends. */
+/** The original crate's two append calls and two storage backends. Batches on the `fd` backend are slower than on `mmap`. */
 export const walrusRust: readonly Peer[] = [
   walrusRustPeer('append', 'fd'),
   walrusRustPeer('append', 'mmap'),
-  walrusRustPeer('batch', 'fd'),
   walrusRustPeer('batch', 'mmap'),
 ]
 
@@ -43,12 +41,6 @@ function walrusRustPeer(call: Call, backend: Backend): Peer {
       })
       return {
         version: VERSION,
-        cannot: {
-          tail: 'its readers are not notified of new records',
-          loop: 'it does not run in Node',
-          readers: 'not measured: a topic has one cursor, which all its readers share',
-          ...(call === 'batch' ? { topics: 'not measured: a batch cannot span topics' } : {}),
-        },
         settings: ({ durability, depth }) =>
           `${SCHEDULE[durability]}, ${backend} backend, ${call === 'batch' ? `batches of ${Math.min(depth, BATCH_RECORDS_MAX)}` : 'one in flight'}`,
         driver: { file: join(folder, 'target/release/walrus-bench-peer'), arguments: [call, backend] },

@@ -29,7 +29,7 @@ export class Child {
       ...command.user,
       env: { ...process.env, ...command.environment },
       stdio: ['pipe', 'pipe', 'pipe'],
-      // Use a new process group, so that a kill also reaches the child's descendants. Killing only strace leaves its tracee running.
+      // Use a new process group, so that a kill also reaches the child's descendants.
       detached: true,
     })
     this.process.stderr!.on('data', (chunk) => {

@@ -39,19 +39,8 @@ export async function setUpAll(
   return { contenders, results }
 }
 
-/** Why the peer skips this workload, or undefined if the peer can run it. */
-export function whyUnable({ cannot = {}, unable }: InstalledPeer, workload: Workload): string | undefined {
-  const { kind, topicsEach = 1 } = workload
-  return (
-    cannot[kind] ??
-    (kind === 'steady' ? cannot.tail : undefined) ??
-    (topicsEach > 1 ? cannot.topics : undefined) ??
-    unable?.(workload)
-  )
-}
-
 function emptyResults(installed: InstalledPeer, workload: Workload): WorkloadResults {
-  const unable = whyUnable(installed, workload)
+  const unable = installed.unable?.(workload)
   const settings = installed.settings(workload)
   return { workload: workload.name, settings, rounds: [], ...(unable === undefined ? {} : { unable }) }
 }

@@ -18,14 +18,11 @@ export class Driver {
   readonly #failed: Promise<never>
   readonly #silenceSecondsMax: number
 
-  constructor(name: string, driver: Command, assignment: Assignment, wrap: (words: string[]) => string[]) {
-    this.#silenceSecondsMax =
-      SILENCE_SECONDS_MAX + assignment.seconds * (1 + assignment.loads.length) + 2 * assignment.warmUpSeconds
+  constructor(name: string, driver: Command, assignment: Assignment) {
+    this.#silenceSecondsMax = SILENCE_SECONDS_MAX + assignment.seconds + 2 * assignment.warmUpSeconds
     const path = join(assignment.directory, '..', 'assignment.json')
     writeFileSync(path, JSON.stringify(assignment))
-    const { file, arguments: words, environment } = driver
-    const [wrappedFile, ...wrappedWords] = wrap([file, ...words, path])
-    const command = { file: wrappedFile, arguments: wrappedWords, environment }
+    const command = { ...driver, arguments: [...driver.arguments, path] }
     this.child = new Child(`the driver of ${name}`, command, assignment.directory)
     this.#lines = createInterface({ input: this.child.process.stdout! })[Symbol.asyncIterator]()
     this.#failed = this.child.failure()

@@ -1,12 +1,9 @@
-import { mkdtempSync } from 'node:fs'
-import { join } from 'node:path'
 import { formatDisturbance } from '../../machine.js'
+import type { Results } from '../results.js'
+import { workloadOf } from '../statistics.js'
 import type { Workload } from '../workload.js'
 import type { Contender, Progress } from './contenders.js'
-import { estimateSeconds } from './estimate.js'
 import { type Measurement, type MeasureSettings, measure } from './measure.js'
-import { formatDuration, type Step } from './plan.js'
-import { SyncCounter } from './syncs.js'
 
 /** `payloadsOf` writes a workload's payload file and returns its path. */
 export type RoundSettings = MeasureSettings & { payloadsOf(workload: Workload): string }
@@ -14,11 +11,20 @@ export type RoundSettings = MeasureSettings & { payloadsOf(workload: Workload): 
 /** A peer is dropped only after this many failures, because a single failure may be transient. */
 const FAILURES_MAX = 2
 
-export interface Limits {
-  /** Time limit in seconds from now. A round starts only if it is expected to finish within it. */
-  secondsMax: number
-  /** Called after each round. At that point the results contain only complete rounds. */
-  keep(): void
+/** One round of one workload, in which the peers run one after another. */
+interface Step {
+  workload: Workload
+  /** Zero-based. */
+  round: number
+}
+
+/** The rounds that `results` still lack. The workloads alternate, so that all have about as many rounds if the run is interrupted. */
+export function planOf({ settings, peers }: Results, workloads: readonly Workload[]): Step[] {
+  return Array.from({ length: settings.rounds }, (_, round) => round).flatMap((round) =>
+    workloads
+      .filter(({ name }) => peers.every((peer) => (workloadOf(peer, name)?.rounds.length ?? 0) <= round))
+      .map((workload) => ({ workload, round })),
+  )
 }
 
 /** Alternates between the orders A B C and C B A, so that a peer does not always have the same predecessor. */
@@ -26,24 +32,16 @@ export function inOrderOf<Member>(round: number, members: readonly Member[]): Me
   return round % 2 === 0 ? [...members] : [...members].reverse()
 }
 
-/** Runs the plan's rounds, one peer at a time. */
+/** Runs the plan's rounds, one peer at a time. Calls `keep` after each, when the results contain only complete rounds. */
 export async function runRounds(
   contenders: readonly Contender[],
   plan: readonly Step[],
   settings: RoundSettings,
-  { secondsMax, keep }: Limits,
+  keep: () => void,
   progress: Progress,
 ): Promise<void> {
-  const secondsOf = (workload: Workload): number => estimateSeconds(contenders, workload, settings)
-  const endMs = performance.now() + secondsMax * 1000
   for (const [index, step] of plan.entries()) {
-    const secondsLeft = (endMs - performance.now()) / 1000
-    if (secondsOf(step.workload) > secondsLeft) {
-      progress(`${step.workload.name}, round ${step.round + 1}: skipped for lack of time`)
-      continue
-    }
-    const seconds = plan.slice(index).reduce((sum, { workload }) => sum + secondsOf(workload), 0)
-    progress(`${step.workload.name}, round ${step.round + 1}; about ${formatDuration(seconds)} remaining`)
+    progress(`${step.workload.name}, round ${step.round + 1} (${index + 1} of ${plan.length})`)
     for (const contender of inOrderOf(step.round, contenders)) await runOnce(contender, step, settings, progress)
     keep()
   }
@@ -71,30 +69,6 @@ async function runOnce(
     progress(`  ${peer.name} failed: ${message}`)
     const hasSucceeded = found.rounds.some((earlier) => earlier !== null)
     if (!hasSucceeded && found.rounds.length >= FAILURES_MAX) found.unable = `failed: ${message}`
-  }
-}
-
-/** Runs each peer once under strace, for each workload that syncs. Only the call counts are kept, because strace distorts the rate. */
-export async function countSyncs(
-  contenders: readonly Contender[],
-  workloads: readonly Workload[],
-  settings: RoundSettings,
-  progress: Progress,
-): Promise<void> {
-  for (const workload of workloads) {
-    for (const { peer, installed, results } of contenders) {
-      const found = results.workloads.find((some) => some.workload === workload.name)!
-      if (found.unable !== undefined || workload.durability === 'none') continue
-      const counter = new SyncCounter(mkdtempSync(join(settings.directory, 'calls-')))
-      try {
-        const payloads = settings.payloadsOf(workload)
-        const { records } = await measure(peer.name, installed, workload, { ...settings, payloads }, counter)
-        found.syncs = { calls: counter.calls, records }
-        progress(`${workload.name}: ${peer.name} acknowledged ${records} records with ${JSON.stringify(counter.calls)}`)
-      } catch (error) {
-        progress(`${workload.name}: ${peer.name} failed under strace: ${(error as Error).message}`)
-      }
-    }
   }
 }
 

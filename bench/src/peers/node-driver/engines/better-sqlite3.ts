@@ -1,5 +1,4 @@
 import { join } from 'node:path'
-import { nextTurn, syncEachSecond, syncNothing } from '../each-second.js'
 import type { Engine } from '../engine.js'
 import { loadPackage } from '../package-loader.js'
 
@@ -24,31 +23,21 @@ export const engine: Engine = {
     const database = new open(path)
     database.pragma('journal_mode = WAL')
     database.pragma(`synchronous = ${durability === 'each' ? 'FULL' : 'OFF'}`)
-    database.exec('CREATE TABLE IF NOT EXISTS records (id INTEGER PRIMARY KEY, value BLOB NOT NULL)')
+    database.exec('CREATE TABLE records (id INTEGER PRIMARY KEY, value BLOB NOT NULL)')
     const insert = database.prepare('INSERT INTO records (value) VALUES (?)')
     const insertAll = database.transaction((values) => {
       for (const value of values) insert.run(value)
     })
 
-    const endSyncing = durability === 'second' ? await syncEachSecond([`${path}-wal`, path]) : syncNothing
-
     return {
       async produce(source) {
-        while (!source.isOver) {
-          insertAll(source.takeMany(depth))
-          if (durability === 'second') await nextTurn()
-        }
+        while (!source.isOver) insertAll(source.takeMany(depth))
       },
-      async send(values) {
-        insertAll(values)
-      },
-      async settled() {},
       async replay(expectation) {
         for (const { value } of database.prepare('SELECT value FROM records ORDER BY id').iterate())
           expectation.take(value)
       },
       async close() {
-        await endSyncing()
         database.close()
       },
     }

@@ -1,14 +1,14 @@
 import { once } from 'node:events'
 import { createWriteStream, fdatasync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { syncEachSecond, syncNothing } from '../each-second.js'
 import type { Engine } from '../engine.js'
-import { followPlainFile, newDoorbell, replayPlainFile, ring } from '../plain-file.js'
-import type { Source } from '../source.js'
+import type { Expectation, Source } from '../source.js'
 
 const sync = promisify(fdatasync)
 const HIGH_WATER_BYTES = 1024 * 1024
+const READ_BYTES = 1024 * 1024
 
 export const engine: Engine = {
   async open({ assignment, topic }) {
@@ -26,50 +26,46 @@ export const engine: Engine = {
       await written(new Uint8Array(0))
     }
 
-    async function writeTogether(values: Uint8Array[]): Promise<void> {
-      stream.cork()
-      const last = values.map(written)
-      stream.uncork()
-      await Promise.all(last)
-    }
-
-    async function sendSynced(values: Uint8Array[]): Promise<void> {
-      await writeTogether(values)
-      await sync(descriptor)
-    }
-
     async function produceSynced(source: Source): Promise<void> {
-      while (!source.isOver) await sendSynced(source.takeMany(depth))
+      while (!source.isOver) {
+        const values = source.takeMany(depth)
+        stream.cork()
+        const writes = values.map(written)
+        stream.uncork()
+        await Promise.all(writes)
+        await sync(descriptor)
+      }
     }
-
-    const doorbell = newDoorbell()
-
-    async function sendFollowed(values: Uint8Array[]): Promise<void> {
-      await writeTogether(values)
-      ring(doorbell)
-    }
-
-    const endSyncing = durability === 'second' ? await syncEachSecond([path]) : syncNothing
 
     return {
-      shared: doorbell,
       produce: durability === 'each' ? produceSynced : produceUnsynced,
-      async send(values) {
-        if (durability === 'each') return sendSynced(values)
-        if (assignment.kind === 'tail') return sendFollowed(values)
-        let hasRoom = true
-        for (const value of values) hasRoom = stream.write(value)
-        if (!hasRoom) await once(stream, 'drain')
-      },
-      settled: () => written(new Uint8Array(0)),
       replay: (expectation) => replayPlainFile(path, expectation),
       async close() {
-        await endSyncing()
         stream.end()
         await once(stream, 'close')
       },
     }
   },
+}
 
-  follow: followPlainFile,
+/** Reads a file of unframed values, and splits it by their expected lengths. */
+async function replayPlainFile(path: string, expectation: Expectation): Promise<void> {
+  const file = await open(path)
+  const buffer = Buffer.allocUnsafe(READ_BYTES)
+  let kept = 0
+  for (;;) {
+    const { bytesRead } = await file.read(buffer, kept, READ_BYTES - kept)
+    const end = kept + bytesRead
+    let at = 0
+    while (at < end && at + expectation.nextLength <= end) {
+      const length = expectation.nextLength
+      expectation.take(buffer.subarray(at, at + length))
+      at += length
+    }
+    buffer.copyWithin(0, at, end)
+    kept = end - at
+    if (bytesRead === 0) break
+  }
+  await file.close()
+  if (kept > 0) throw new Error(`${path} ends in the middle of a record`)
 }
