@@ -43,12 +43,6 @@ const refusalOf =
   (reason) =>
     new WalrusError('INVALID_ARGUMENT', `${bothNames(field)} ${shownPath(path)} ${reason}`, { field })
 
-/** Throws `INVALID_ARGUMENT` unless a server can use the files. Returns undefined if no file is configured. */
-export function readOwnCertificates(fs: FileSystem, files: CertificateFiles): OwnCertificates | undefined {
-  const own = read(fs, files)
-  return check(own, files).length === 0 ? undefined : own
-}
-
 function read(fs: FileSystem, files: CertificateFiles): OwnCertificates {
   const textOf = (field: keyof CertificateFiles): string | undefined => {
     const path = files[field]
@@ -151,7 +145,7 @@ export class OwnCertificateFiles {
   readonly #warnedMs = new Map<Validity, number>()
   #timer: Timer | undefined
 
-  /** Throws as `readOwnCertificates` does. An expired certificate only causes a warning: tokens and links work without it. */
+  /** Throws `INVALID_ARGUMENT` unless a server can use the files. An expired certificate only causes a warning: tokens and links work without it. */
   constructor(options: OwnCertificateOptions) {
     this.#options = options
     const own = read(options.machine.fs, options.files)

@@ -2,12 +2,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { NodeFileSystem } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import {
-  type CertificateFiles,
-  COMPARE_MS,
-  OwnCertificateFiles,
-  readOwnCertificates,
-} from '#cluster/security/own-certificates.js'
+import { type CertificateFiles, COMPARE_MS, OwnCertificateFiles } from '#cluster/security/own-certificates.js'
 import type { OwnCertificates } from '#cluster/tls.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -56,13 +51,12 @@ test.each<[RegExp, Texts]>([
   [/\(tlsClientCa\) .* holds no certificate/, { tlsClientCa: '' }],
   [/\(tlsClientCa\) .* damaged in certificate 1/, { tlsClientCa: root.cert.replace('\nM', '\nA') }],
 ])('unusable files are rejected at startup: %s', (reason, texts) => {
-  expect(() => readOwnCertificates(fs, write(texts))).toThrow(reason)
   expect(() => watch(texts)).toThrow(reason)
 })
 
 test('one file may hold the key and the certificate', () => {
   const both = node.key + node.cert
-  expect(readOwnCertificates(fs, write({ tlsCert: both, tlsKey: both }))).toEqual({ cert: both, key: both })
+  expect(watch({ tlsCert: both, tlsKey: both }).watcher.current).toEqual({ cert: both, key: both })
 })
 
 test('nothing is watched if no certificate files are configured', () => {

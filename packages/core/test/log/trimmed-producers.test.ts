@@ -6,7 +6,6 @@ import { encodeBatch } from '#core/format/batch-encoder.js'
 import { NAMED_PRODUCER_ID_MIN, SEGMENT_HEADER_BYTES } from '#core/format/layout.js'
 import type { KnownGood } from '#core/log/known-good.js'
 import type { PartitionLog, PartitionLogOptions } from '#core/log/partition-log.js'
-import { registerProducer } from '#core/log/producers/producer-registry.js'
 import { removeTrimmed } from '#core/log/retention/trim.js'
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
@@ -15,6 +14,7 @@ import { indexFileName, producersFileName, segmentBases, segmentFileName } from 
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { DamagedFile } from '../support/damage.js'
 import { append, openPartition, START_MS } from '../support/partition.js'
+import { registerProducer } from '../support/register-producer.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 const A = NAMED_PRODUCER_ID_MIN + 1

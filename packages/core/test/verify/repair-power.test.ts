@@ -8,7 +8,6 @@ import {
   WATERMARKS_FILE,
   watermarkKey,
 } from '#core/format/watermarks-file.js'
-import { registerProducer } from '#core/log/producers/producer-registry.js'
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { loadWatermarks, openWatermarks, watermarkEntries } from '#core/log/watermarks/watermarks.js'
@@ -19,6 +18,7 @@ import type { RepairMode } from '#core/verify/repair-partition.js'
 import { verifyLog } from '#core/verify/verify-log.js'
 import { appendSynced, openPartition, readValues } from '../support/partition.js'
 import { randomOf } from '../support/random.js'
+import { registerProducer } from '../support/register-producer.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 import { strideOf } from '../support/stride.js'
 

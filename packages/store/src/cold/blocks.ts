@@ -36,16 +36,3 @@ export function blocksOf(extents: readonly StubExtent[]): ExtentBlock[] {
 }
 
 export const blockName = ({ key, position, length }: StubExtent): string => `${position}+${length} ${key}`
-
-/** A source without threads or a cache, for objects that are in memory. */
-export function objectSource(objectOf: (key: string) => Uint8Array | undefined): BlockSource {
-  return {
-    read({ key, position, length }, from, target) {
-      const object = objectOf(key)
-      if (object === undefined || object.length < position + length) return false
-      target.set(object.subarray(position + from, position + from + target.length))
-      return true
-    },
-    drop() {},
-  }
-}

@@ -1,11 +1,12 @@
 import { segmentBases, viewTopic } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { objectSource, StubFileSystem } from '#store/cold/index.js'
+import { StubFileSystem } from '#store/cold/index.js'
 import { catchUp } from '#store/opening/catch-up.js'
 import { StubDirectory } from '#store/opening/stub-directory.js'
 import { KeyedReader, type KeyedRecord, readKeyed } from '../../../core/test/support/keyed.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { objectSource } from '../support/object-source.js'
 import { MirroredHost, World } from './mirrored-host.js'
 import { DIRECTORY, SimulatedLog } from './simulated-log.js'
 

@@ -3,7 +3,7 @@
 import path from 'node:path'
 import type { StoreEvent } from '@walrus-log/actors'
 import { type FileSystem, PartitionLog, type TopicConfig, TopicStore, verifyLog } from '@walrus-log/core'
-import { objectSource, StubFileSystem } from '#store/cold/index.js'
+import { StubFileSystem } from '#store/cold/index.js'
 import { type Lag, Mirror, type MirrorEvent } from '#store/mirror/index.js'
 import { catchUp } from '#store/opening/catch-up.js'
 import { raiseRevision } from '#store/opening/store-note.js'
@@ -13,6 +13,7 @@ import { type KeyedRecord, readKeyed } from '../../../core/test/support/keyed.js
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
+import { objectSource } from '../support/object-source.js'
 import { SimulatedBucket } from '../support/simulated-store.js'
 import { DIRECTORY, producerEpochOf, SimulatedLog } from './simulated-log.js'
 

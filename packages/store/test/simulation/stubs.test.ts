@@ -26,7 +26,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { objectSource, StubFileSystem } from '#store/cold/index.js'
+import { StubFileSystem } from '#store/cold/index.js'
 import { isOffloaded, Offloading } from '../../../actors/dist/log/maintenance/offloading.js'
 import type { ReaderPool } from '../../../actors/dist/log/pool/reader-pool.js'
 import { namespaceCalls } from '../../../actors/dist/log/pool/store-calls.js'
@@ -34,6 +34,7 @@ import { appendSynced, openPartition, readRecords, START_MS } from '../../../cor
 import { checkPowerFailures } from '../../../core/test/support/power-failures.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { objectSource } from '../support/object-source.js'
 import { type Objects, stubAll, upload, uploadSegment } from '../support/stubbing.js'
 
 const LOG = path.resolve('/log')

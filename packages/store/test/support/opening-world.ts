@@ -11,7 +11,7 @@ import {
   viewTopic,
   writeState,
 } from '@walrus-log/core'
-import { objectSource, StubFileSystem } from '#store/cold/index.js'
+import { StubFileSystem } from '#store/cold/index.js'
 import { Mirror } from '#store/mirror/index.js'
 import type { ObjectStore } from '#store/object-store.js'
 import { raiseRevision } from '#store/opening/store-note.js'
@@ -21,6 +21,7 @@ import { append, readRecords } from '../../../core/test/support/partition.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
+import { objectSource } from './object-source.js'
 import { SimulatedBucket } from './simulated-store.js'
 
 export const DIRECTORY = '/data/default'

@@ -5,7 +5,7 @@ import type { StoreModule } from '@walrus-log/actors/internal/log/common/store.j
 import { simulatedStore } from '@walrus-log/actors/internal/log/host/store/load-store.js'
 import type { StartedThread, ThreadEnd } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { answerCall, type CallMessage, type FileSystem } from '@walrus-log/core'
-import { objectSource, StubFileSystem } from '#store/cold/index.js'
+import { StubFileSystem } from '#store/cold/index.js'
 import type { StoreThreadData } from '#store/opening/messages.js'
 import { openStore } from '#store/opening/open-store.js'
 import { storeCalls } from '#store/opening/store-calls.js'
@@ -13,6 +13,7 @@ import type { SimulatedHosts } from '../../../../actors/test/simulation/simulate
 import { replace } from '../../../../actors/test/support/replace.js'
 import type { Random } from '../../../../core/test/support/random.js'
 import type { VirtualClock } from '../../../../core/test/support/virtual-clock.js'
+import { objectSource } from '../../../../store/test/support/object-source.js'
 import { SimulatedBucket } from '../../../../store/test/support/simulated-store.js'
 import type { Thread } from './thread.js'
 
