@@ -6,7 +6,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** One number per round. */
-export interface Starts {
+interface Starts {
   ms: number[]
   peakBytes: number[]
 }

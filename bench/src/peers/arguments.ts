@@ -22,7 +22,6 @@ export interface Arguments {
 
 export const HELP = `Usage: npm run bench peers -- [options]
        npm run bench peers -- clusters [options]   compare three-node clusters; see its --help
-       npm run bench peers -- start [options]      compare the time from launch to the first durable write; see its --help
 
 Measures the log and its peers on the same workloads, one at a time, in interleaved rounds. Peers are first installed from
 public package registries into the user's cache directory. The written records are read back and verified.

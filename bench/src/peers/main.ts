@@ -8,7 +8,6 @@ import { PEERS } from './peer/peers.js'
 import { readResults } from './resume.js'
 import { runAll } from './run-all.js'
 import { SetUpTools } from './set-up/tools.js'
-import { compareStarts } from './start.js'
 import { formatList, formatResults } from './table.js'
 import { WORKLOADS } from './workload.js'
 
@@ -16,7 +15,6 @@ const PARTIAL = 'benchmarks.partial.json'
 
 async function main(): Promise<void> {
   if (process.argv[2] === 'clusters') return print(await compareClusters(process.argv.slice(3), progress))
-  if (process.argv[2] === 'start') return print(await compareStarts(process.argv.slice(3), progress))
   const names = { peers: PEERS.map(({ name }) => name), workloads: WORKLOADS.map(({ name }) => name) }
   const chosen = parseArguments(process.argv.slice(2), names)
   if (chosen.help) return print(HELP.trimEnd())

@@ -1,4 +1,3 @@
-import type { Starts } from '../process-start.js'
 import type { QueueRun } from '../queues/compare.js'
 import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
@@ -20,8 +19,6 @@ export interface Results {
     workloads: Workload[]
   }
   peers: PeerResults[]
-  /** The startup results, which are measured in a separate run. */
-  start?: StartResults | undefined
   /** Only `--headline` measures these. */
   jobs?: JobResults | undefined
 }
@@ -30,14 +27,6 @@ export interface JobResults {
   machine: Machine
   versions: { Walrus: string } & Record<string, string>
   runs: QueueRun[]
-}
-
-export interface StartResults {
-  machine: Machine
-  /** The system's load average over the minute before the run. */
-  load: number
-  /** Keyed by title. The empty process comes first. */
-  programs: Record<string, Starts>
 }
 
 export interface Machine {

@@ -1,13 +1,12 @@
 import { median } from '../../figure.js'
-import { EMPTY } from '../../process-start.js'
-import type { Results, StartResults } from '../results.js'
+import type { Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
 import { roundsOf } from '../statistics.js'
-import { formatRatio, formatWhole } from '../table.js'
+import { formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
 import type { Chart } from './chart.js'
 import { jobsSection } from './jobs-section.js'
-import { picture, table } from './markdown.js'
+import { picture } from './markdown.js'
 import { capital, countOf, isOf, joined, machineWords, measuredOf, winnersOf } from './sections.js'
 import { TABLES_FILE } from './tables-page.js'
 
@@ -25,7 +24,6 @@ export function pageOf(results: Results, charts: readonly Chart[], plots: string
     peerSection(results),
     METHOD,
     jobsSection(results.jobs),
-    results.start === undefined ? '' : startSection(results.start),
   ])
 }
 
@@ -73,27 +71,6 @@ function plotSection(results: Results, workload: Workload, charts: readonly Char
     `Medians over ${countOf(roundsOf(results, results.peers[0].name, workload.name).length)}.`,
     ...winnersOf(results, workload),
   ].join('\n\n')
-}
-
-export function startSection({ machine, load, programs }: StartResults): string {
-  const empty = programs[EMPTY]
-  const overEmpty = (values: number[], baselines: number[]): string =>
-    formatRatio(median(values.map((value, round) => value / baselines[round])))
-  const rows = Object.entries(programs).map(([title, { ms, peakBytes }]) => [
-    title,
-    formatWhole(median(ms)),
-    overEmpty(ms, empty.ms),
-    formatWhole(median(peakBytes) / MEBIBYTE),
-    overEmpty(peakBytes, empty.peakBytes),
-  ])
-  return joined([
-    '## From process start to the first durable write',
-    `Each process loads its package, creates a log or a database, and waits until one record is on disk. The empty process is timed to its
-exit. The log starts two threads, so that the application never waits for the disk; better-sqlite3 writes on the calling thread.`,
-    table(['process', 'ms', 'ratio to an empty process', 'peak memory, MiB', 'ratio to an empty process'], rows),
-    `Medians over ${empty.ms.length} rounds of \`npm run bench peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
-    `The load average before the run was ${load.toFixed(1)}. The log's threads start in parallel only if cores are free.`,
-  ])
 }
 
 function peerSection({ peers }: Results): string {

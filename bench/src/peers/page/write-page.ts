@@ -23,8 +23,8 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
   return async (measured) => {
     const file = join(directory, 'benchmarks.json')
     const stored: Partial<Results> = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {}
-    // These sections are measured separately, and name their own machine and date.
-    const results = { ...measured, start: measured.start ?? stored.start, jobs: measured.jobs ?? stored.jobs }
+    // The jobs are measured separately, and name their own machine and date.
+    const results = { ...measured, jobs: measured.jobs ?? stored.jobs }
     writeText(directory, results)
     removePlots(join(directory, PLOTS))
     for (const theme of THEMES) await writeCharts(chartsOf(results, theme), theme, join(directory, PLOTS), render)
