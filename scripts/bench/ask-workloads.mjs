@@ -54,8 +54,8 @@ async function openWorkloads() {
   }
   /** @type {import('./workload-parts.mjs').Workloads} */
   const workloads = {}
+  // Many callers have a key each. A single one takes the keys in turn.
   for (const callers of [KEYS, 1])
-    // Many callers have a key each. A single one takes the keys in turn.
     for (const [name, call] of Object.entries(calls))
       workloads[`${name}-${callers}`] = async () =>
         awaited(callers, (caller) => call(`k${callers === KEYS ? caller : turn++ % KEYS}`))

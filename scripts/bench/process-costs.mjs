@@ -208,7 +208,8 @@ if (isChild) await serve()
 else {
   // Only an orderly exit kills the other processes.
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
-  if (isCluster) process.env['COSTS_NODES'] = await startNodes(join(build, 'dist/command/main.js'), directory, killAtExit)
+  if (isCluster)
+    process.env['COSTS_NODES'] = await startNodes(join(build, 'dist/command/main.js'), directory, killAtExit)
   if (names[0] !== 'owner-job') askChild = await startChild()
   const walrus = await open()
   /** @type {Record<string, unknown>} */

@@ -49,7 +49,9 @@ export class Subject {
     const { bin } = readJson(join(build, 'package.json'))
     // The first release had no command, and so no cluster.
     if (hasNodes && bin === undefined) return
-    const nodes = hasNodes ? await startNodes(join(build, bin.walrus), this.#directory, (node) => this.#watch(node)) : ''
+    const nodes = hasNodes
+      ? await startNodes(join(build, bin.walrus), this.#directory, (node) => this.#watch(node))
+      : ''
     for (let count = 0; count < processes; count++) {
       this.#watch(fork(new URL(program, import.meta.url), [build, this.#directory, nodes]))
       this.workloads = await this.#answer()

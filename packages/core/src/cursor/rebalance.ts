@@ -34,10 +34,6 @@ export class GroupAssignment {
     this.#partitions = generations.map((generation) => ({ state: 'free', member: -1, generation, skipped: 0 }))
   }
 
-  get memberCount(): number {
-    return this.#members.size
-  }
-
   /** `generation` is the new partition's last generation. */
   addPartition(generation: number): void {
     this.#partitions.push({ state: 'free', member: -1, generation, skipped: 0 })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { decodeWatermark, type Watermark, watermarkKeyAt } from '#core/format/watermarks-file.js'
+import { decodeWatermark, WATERMARK_BYTES, type Watermark, watermarkKeyAt } from '#core/format/watermarks-file.js'
 import { WatermarkPlaces } from '#core/log/watermarks/watermark-places.js'
-import { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from '#core/log/watermarks/watermark-writer.js'
+import { BLOCK_BYTES, BLOCK_DATA_BYTES, WatermarkSlot, WatermarkWriter } from '#core/log/watermarks/watermark-writer.js'
 import { loadWatermarks, openWatermarks } from '#core/log/watermarks/watermarks.js'
 import type { OpenFile } from '#core/storage/file-system.js'
 import { randomOf } from '../support/random.js'
@@ -18,7 +18,9 @@ const watermark = (offset: number): Watermark => ({
 })
 
 const imageOf = (partitions: number): Uint8Array =>
-  new Uint8Array(new SharedArrayBuffer(watermarkImageBytes(partitions)))
+  new Uint8Array(
+    new SharedArrayBuffer(Math.ceil(((partitions + 1) * WATERMARK_BYTES) / BLOCK_DATA_BYTES) * BLOCK_BYTES),
+  )
 
 function setUp(partitions: number) {
   const disk = new SimulatedDisk(randomOf(1))

@@ -10,9 +10,9 @@ import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import type { WatermarkPlace } from './watermark-places.js'
 
 /** One write covers at most this much of the file: 256 partitions. */
-const BLOCK_DATA_BYTES = 16 * 1024
+export const BLOCK_DATA_BYTES = 16 * 1024
 const BLOCK_CONTROL_BYTES = 64
-const BLOCK_BYTES = BLOCK_CONTROL_BYTES + BLOCK_DATA_BYTES
+export const BLOCK_BYTES = BLOCK_CONTROL_BYTES + BLOCK_DATA_BYTES
 const LOCK_AT = 0
 const IS_LOADED_AT = 1
 
@@ -21,10 +21,6 @@ const HELD = 1
 const CONTENDED = 2
 /** A lock is held for one write into the page cache. After this long its holder is presumed dead, and the lock is taken over. */
 const LOCK_WAIT_MS_MAX = 250
-
-/** The size of the shared image for this many partitions. Entries that do not fit in the image are written one at a time. */
-export const watermarkImageBytes = (partitions: number): number =>
-  Math.ceil(((partitions + 1) * WATERMARK_BYTES) / BLOCK_DATA_BYTES) * BLOCK_BYTES
 
 /** One partition's entry, as `WatermarkWriter.set` last encoded it. */
 export class WatermarkSlot {
