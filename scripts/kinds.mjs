@@ -29,7 +29,6 @@ const KINDS = {
     slice: 'test-slice.mjs',
     nodes: 'test-nodes.mjs',
     install: 'test-install.mjs',
-    'release-data': 'release-data.mjs',
     toolchains: 'test.mjs toolchains scripts/test/toolchains.test.ts',
     'kafka-compare': 'test.mjs full packages/kafka/test/compare',
     'kafka-franz-go': 'tools/kafka-franz-go.mjs',

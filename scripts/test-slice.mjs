@@ -3,12 +3,12 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
-import { BEFORE_QUEUES, buildEarlier, LAST_RELEASE, RELEASES } from './bench/earlier-build.mjs'
+import { buildEarlier, canBuild, LAST_RELEASE, releaseBuilds } from './bench/earlier-build.mjs'
 import { chooseSlice } from './choose-slice.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root, runNode } from './prepare.mjs'
 import { sum } from './test-durations.mjs'
-import { filesOf, needOf, secondsOf, testFiles, WORKERS } from './test-tiers.mjs'
+import { filesOf, needOf, releasesNeededBy, secondsOf, testFiles, WORKERS } from './test-tiers.mjs'
 
 const SLICE_SECONDS = 180
 const COMMITS_READ = 30
@@ -74,21 +74,23 @@ if (values.list) process.exit(0)
 
 const env = { ...process.env }
 
-/** @param {string} variable @param {string} release */
-async function provideBuild(variable, release) {
-  if (git('cat-file', '-e', RELEASES[release]) !== undefined) env[variable] ??= buildEarlier(release)
-  return env[variable] !== undefined
+/** @param {string[]} needy */
+async function provideBuilds(needy) {
+  const versions = needy.flatMap(releasesNeededBy)
+  if (![LAST_RELEASE, ...versions].every(canBuild)) return false
+  env['WALRUS_EARLIER_BUILD'] = buildEarlier(LAST_RELEASE)
+  env['WALRUS_RELEASE_BUILDS'] = releaseBuilds(versions)
+  return true
 }
 
-/** Each provides what some files need, and says whether it could. @type {Record<string, () => Promise<boolean>>} */
+/** Each provides what some files need, and says whether it could. @type {Record<string, (needy: string[]) => Promise<boolean>>} */
 const PROVIDERS = {
   'a JVM or Go': async () => (await runNode(join(root, 'scripts/tools/install-kafka-clients.mjs'), [])) === 0,
-  'a build of the last release': () => provideBuild('WALRUS_EARLIER_BUILD', LAST_RELEASE),
-  'a build without queues': () => provideBuild('WALRUS_BUILD_BEFORE_QUEUES', BEFORE_QUEUES),
+  'builds of releases': provideBuilds,
 }
 for (const [need, provide] of Object.entries(PROVIDERS)) {
   const needy = files.filter((file) => needOf(file) === need)
-  if (needy.length === 0 || (await provide())) continue
+  if (needy.length === 0 || (await provide(needy))) continue
   if (positionals.length > 0) refuse(`${needy[0]} needs ${need}; see docs/internals/testing.md`)
   print(`Left out, because they need ${need}`, needy)
   files = files.filter((file) => !needy.includes(file))

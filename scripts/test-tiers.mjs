@@ -29,8 +29,7 @@ export const NEEDS = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'a build of the last release': below('test/released', 'busy-queue revised-jobs shared upgrade wal'),
-  'a build without queues': ['test/released/queues'],
+  'builds of releases': below('test/released', 'busy-queue queues revised-jobs shared upgrade wal'),
 }
 
 /** @type {Record<Tier, string[]>} */
@@ -127,6 +126,10 @@ export function tierOf(file) {
 /** The key of `NEEDS` that lists a file, if any. @param {string} file */
 export const needOf = (file) =>
   Object.entries(NEEDS).find(([, entries]) => entries.some((entry) => matches(entry, file)))?.[0]
+
+/** The releases whose builds a file asks for by version (test/released/built-release.ts). @param {string} file */
+export const releasesNeededBy = (file) =>
+  [...readFileSync(join(root, file), 'utf8').matchAll(/\bbuiltRelease\('([\d.]+)'\)/g)].map(([, version]) => version)
 
 /** @param {string} file @param {string[]} tags */
 export const isMarked = (file, tags) => tags.includes('deep') || tierOf(file) === 'deep'

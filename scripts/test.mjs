@@ -1,9 +1,10 @@
 // Installs, builds, and runs one test tier (see test-tiers.mjs) or the given files: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
-import { BEFORE_QUEUES, buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
+import { buildEarlier, LAST_RELEASE, releaseBuilds } from './bench/earlier-build.mjs'
 import { commandFile, install, resultsFileOf, runNode } from './prepare.mjs'
 import { timesFileOf } from './test-durations.mjs'
+import { filesOf, releasesNeededBy } from './test-tiers.mjs'
 import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
 
 const [tier = 'quick', ...vitestArguments] = process.argv.slice(2)
@@ -24,7 +25,7 @@ rmSync(resultsFileOf(tier), { force: true })
 
 if (tier === 'deep') {
   env['WALRUS_EARLIER_BUILD'] = buildEarlier(LAST_RELEASE)
-  env['WALRUS_BUILD_BEFORE_QUEUES'] = buildEarlier(BEFORE_QUEUES)
+  env['WALRUS_RELEASE_BUILDS'] = releaseBuilds(filesOf('deep').flatMap(releasesNeededBy))
 }
 // Vitest builds the packages (vitest-setup.mjs).
 const status = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })

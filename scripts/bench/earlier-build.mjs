@@ -1,57 +1,131 @@
 // Builds an earlier release or commit, for the tests in test/released and for the benchmarks.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  utimesSync,
+} from 'node:fs'
+import { homedir, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { root } from '../prepare.mjs'
+import { readReleases } from '../release/releases.mjs'
+
+const DAY_MS = 86_400_000
+/** A build takes hundreds of megabytes, and most commits are compared only for a few days. */
+const UNUSED_MS_MAX = 30 * DAY_MS
+/** A folder with this prefix is being built or deleted. After a day, its process is taken to have been killed. */
+const PARTIAL = 'partial-'
 
 /** The commit of each release, oldest first. @type {Record<string, string>} */
-export const RELEASES = {
-  '0.1.0': '6f5e68b495075388931c369e837e0880b8344578',
-  '0.2.0': '260a7582185b840def4a762010452ad14cca9f79',
-  '0.3.0': 'a2c354036e465832b421188b456eef537ba163e2',
-  '0.4.0': 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab',
-  '0.5.0': '30244e9d60e4736ba4481a0ca8726b905a0e0aed',
-  '0.6.0': '109e3e535d7127299a1050b0a508e2b35b0a07a3',
-  '0.7.0': 'a1b4c1eb1df3276c7b2418be620dd9685ec32190',
-}
+export const RELEASES = Object.fromEntries(
+  readReleases().flatMap(({ version, commit }) => (commit === undefined ? [] : [[version, commit]])),
+)
 
 export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
-/** The last release without queues, which a log with queues must keep out. */
-export const BEFORE_QUEUES = '0.6.0'
 
 /** @param {string} earlier a release's version, or a commit */
 export const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
-/** The variables that may name a built checkout of a release. @type {Record<string, string>} */
-const PREBUILT = { [LAST_RELEASE]: 'WALRUS_EARLIER_BUILD', [BEFORE_QUEUES]: 'WALRUS_BUILD_BEFORE_QUEUES' }
+/** The built checkout that the environment names, if any. @param {string} earlier @returns {string | undefined} */
+function prebuiltOf(earlier) {
+  const named = new Map(Object.entries(JSON.parse(process.env['WALRUS_RELEASE_BUILDS'] ?? '{}')))
+  return (earlier === LAST_RELEASE && process.env['WALRUS_EARLIER_BUILD']) || named.get(earlier)
+}
+
+/** The full hash, or `undefined` if the repository lacks the commit. @param {string} earlier */
+function hashOf(earlier) {
+  const words = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commitOf(earlier)}^{commit}`]
+  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8' })
+  return status === 0 ? stdout.trim() : undefined
+}
+
+/** Whether `buildEarlier` has a source for it, which a shallow clone may lack. @param {string} earlier */
+export const canBuild = (earlier) => Boolean(prebuiltOf(earlier) || hashOf(earlier))
+
+/** Does what needs write access to the cache, which another user may own. @template T @param {() => T} change */
+function maybeChange(change) {
+  try {
+    return change()
+  } catch {
+    return undefined
+  }
+}
+
+/** Deletes the builds that are no longer used, and what interrupted builds have left. @param {string} cache */
+function prune(cache) {
+  for (const name of readdirSync(cache)) {
+    maybeChange(() => {
+      const ageMs = Date.now() - statSync(join(cache, name)).mtimeMs
+      if (ageMs < (name.startsWith(PARTIAL) ? DAY_MS : UNUSED_MS_MAX)) return
+      // Rename it first, so that a half-deleted build is never taken for a whole one.
+      const doomed = join(cache, `${PARTIAL}${process.pid}-${name.slice(-60)}`)
+      renameSync(join(cache, name), doomed)
+      rmSync(doomed, { recursive: true })
+    })
+  }
+}
 
 /**
- * Builds a commit, unless the environment names its build. Exits if it cannot be built. A new build is deleted when the process exits.
+ * Builds a commit, unless the environment names its build or the cache has it. Exits if it cannot be built.
+ *
+ * A build enters the cache by one rename, so other processes see all of it or nothing. If the cache is not writable, the build is temporary.
  *
  * @param {string} earlier a release's version, or a commit
- * @returns {string} the root of the built tree
+ * @returns {string} the root of the built tree, which the caller must not change
  */
 export function buildEarlier(earlier) {
-  const prebuilt = Object.hasOwn(PREBUILT, earlier) && process.env[PREBUILT[earlier]]
+  const prebuilt = prebuiltOf(earlier)
   if (prebuilt) return resolve(prebuilt)
-  const directory = mkdtempSync(join(tmpdir(), 'walrus-earlier-'))
-  process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
-  /** @param {string} cwd @param {string} file @param {string[]} commandArguments */
-  const run = (cwd, file, ...commandArguments) => {
-    if (spawnSync(file, commandArguments, { cwd, stdio: ['ignore', 2, 2] }).status === 0) return
+  /** @returns {never} */
+  function fail() {
     process.stderr.write(
       `${earlier} could not be built; name a commit or one of ${Object.keys(RELEASES).join(', ')}. A shallow clone needs 'git fetch --unshallow' first\n`,
     )
     process.exit(1)
   }
+  const commit = hashOf(earlier) ?? fail()
+  const cache = resolve(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'walrus-log/builds')
+  // Native addons are selected at install time.
+  const cached = join(cache, `${commit}-${process.platform}-${process.arch}`)
+  if (existsSync(cached)) {
+    maybeChange(() => utimesSync(cached, new Date(), new Date()))
+    return cached
+  }
+
+  const partial = maybeChange(() => {
+    mkdirSync(cache, { recursive: true })
+    prune(cache)
+    return mkdtempSync(join(cache, PARTIAL))
+  })
+  const directory = partial ?? mkdtempSync(join(tmpdir(), 'walrus-earlier-'))
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
+  // `mkdtempSync` keeps other users out, and some tests start processes as one.
+  chmodSync(directory, 0o755)
+  /** @param {string} cwd @param {string} file @param {string[]} commandArguments */
+  const run = (cwd, file, ...commandArguments) => {
+    if (spawnSync(file, commandArguments, { cwd, stdio: ['ignore', 2, 2] }).status !== 0) fail()
+  }
   process.stderr.write(`Building ${earlier}\n`)
-  run(root, 'git', 'archive', '--output', join(directory, 'tree.tar'), commitOf(earlier))
+  run(root, 'git', 'archive', '--output', join(directory, 'tree.tar'), commit)
   run(directory, 'tar', '-xf', 'tree.tar')
+  rmSync(join(directory, 'tree.tar'))
   run(directory, process.execPath, 'scripts/build.mjs')
-  return directory
+  if (partial === undefined) return directory
+  // The rename fails if another process has built the same commit meanwhile.
+  maybeChange(() => renameSync(partial, cached))
+  return existsSync(cached) ? cached : directory
 }
+
+/** The value of `WALRUS_RELEASE_BUILDS`, in which tests find these releases. @param {string[]} versions */
+export const releaseBuilds = (versions) =>
+  JSON.stringify(Object.fromEntries([...new Set(versions)].map((version) => [version, buildEarlier(version)])))
 
 /** The benchmarks accept only a built directory for `--earlier`, so this replaces a version or a commit. @param {string[]} given */
 export function withEarlierBuilt(given) {

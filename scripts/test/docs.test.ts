@@ -31,7 +31,7 @@ it('every earlier version in the changelog has a commit and stored data, and the
   }
   const isReleased = !read('CHANGELOG.md').includes(`## ${newest} (unreleased)`)
   expect(newest in FOLDERS, `${newest} has stored data`).toBe(isReleased)
-  for (const folder of [root, ...packageFolders()])
+  for (const folder of [root, join(root, 'examples'), join(root, 'test'), ...packageFolders()])
     expect(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version, folder).toBe(newest)
 })
 

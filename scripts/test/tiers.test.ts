@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
+import { RELEASES } from '../bench/earlier-build.mjs'
 import { packageFolders, root } from '../prepare.mjs'
 import { DURATIONS } from '../test-durations.mjs'
 import {
@@ -9,6 +10,7 @@ import {
   filesOf,
   matches,
   needOf,
+  releasesNeededBy,
   simulationFiles,
   testFiles,
   tierOf,
@@ -66,11 +68,20 @@ test('a slice adds the deep tests of its own files to a run', () => {
   expect(tiersRun('c.test.ts', {})).toEqual(['quick', 'full', 'deep'])
 })
 
-test('the files that need the last release, a JVM or Go are listed as such', () => {
+test('the files that need a release, a JVM or Go are listed as such', () => {
   const needsOf = (pattern: RegExp) =>
     new Set(testFiles().flatMap((file) => (pattern.test(read(file)) ? [needOf(file)] : [])))
-  expect(needsOf(/env\['WALRUS_EARLIER_BUILD'\]/)).toEqual(new Set(['a build of the last release']))
+  expect(needsOf(/env\['WALRUS_EARLIER_BUILD'\]|\bbuiltRelease\(/)).toEqual(new Set(['builds of releases']))
   expect(needsOf(/^import .*\b(java|franzGo|kafkaJars)\b.*kafka-clients/m)).toEqual(new Set(['a JVM or Go']))
+})
+
+test('a test names each release that it needs so that the deep tier builds it', () => {
+  expect(releasesNeededBy('test/released/queues.test.ts')).toEqual(['0.6.0'])
+  for (const file of sources) {
+    const versions = file.endsWith('.test.ts') ? releasesNeededBy(file) : []
+    expect(read(file).match(/\bbuiltRelease\(/g) ?? [], file).toHaveLength(versions.length)
+    expect(Object.keys(RELEASES), file).toEqual(expect.arrayContaining(versions))
+  }
 })
 
 test('no test is skipped unconditionally, or hides the others of its file', () => {

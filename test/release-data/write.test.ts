@@ -1,4 +1,4 @@
-// Writes the files of a folder in test/released with the current build. `npm run suite release-data` keeps them. Otherwise they go to a
+// Writes the files of a folder in test/released with the current build. `npm run release` keeps them. Otherwise they go to a
 // temporary folder, so that the deep tier notices when this program no longer runs.
 
 import { execFileSync, fork } from 'node:child_process'

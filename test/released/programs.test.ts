@@ -7,12 +7,12 @@ import { Cluster, Walrus } from 'walrus-log'
 import { NodeProcesses } from '../../packages/cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { contentOf } from './content.js'
-import { FOLDERS } from './folders.js'
+import { FOLDERS, releasesFrom } from './folders.js'
 
 // `programs.tar.gz` contains the data that an application of the release wrote on one host (`host`) and on three nodes (`nodes`).
 // `programs.json` lists the content of its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt.
 // Customer n has paid n + 1 cents four times, and the customer `once` has paid 500 cents with a message id.
-const RELEASES = ['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0']
+const RELEASES = releasesFrom('0.3.0')
 const CUSTOMERS = Array.from({ length: 50 }, (_, number) => `c${number}@example.org`)
 
 const openers = {

@@ -1,4 +1,4 @@
-// Checks that 0.6.0 and a log with queues keep apart. `npm run test:deep` builds 0.6.0, and passes its location in an environment variable.
+// Checks that 0.6.0 and a log with queues keep apart.
 
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
@@ -7,9 +7,10 @@ import { kill } from '../../packages/cluster/test/shared/sharers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { memoryServer } from '../../packages/store/test/support/memory-server.js'
 import { openLog, openShared } from '../support/bundled.js'
+import { builtRelease } from './built-release.js'
 import { openWith } from './open-with-release.js'
 
-const EARLIER = process.env['WALRUS_BUILD_BEFORE_QUEUES']
+const EARLIER = builtRelease('0.6.0')
 
 const openWithRelease = (directory: string, options?: OpenOptions) => openWith(EARLIER!, directory, options)
 

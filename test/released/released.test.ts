@@ -14,7 +14,7 @@ import { FOLDERS } from './folders.js'
 
 // Each folder here belongs to a release: `data.tar.gz` is a data directory that it wrote, `content.json` describes its content, and
 // `face.json` lists its public names. For a release with clustering, `nodes.tar.gz` contains three node directories, and `nodes.json`
-// describes their content. Never change a released folder; add a new one for the next release.
+// describes their content. Never change a released folder; `npm run release` adds one for the next release.
 const FOLDER = fileURLToPath(new URL('.', import.meta.url))
 const FOUND = fs
   .readdirSync(FOLDER, { withFileTypes: true })

@@ -1,4 +1,4 @@
-// Checks which of a queue's newer calls work beside 0.7.0, and that the others keep it out. See upgrade.test.ts for how that release is built.
+// Checks which of a queue's newer calls work beside 0.7.0, and that the others keep it out.
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -14,9 +14,10 @@ import { temporaryDirectory } from '../../packages/cluster/test/support/temporar
 import { startWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { memoryServer } from '../../packages/store/test/support/memory-server.js'
 import { openLog, openShared } from '../support/bundled.js'
+import { builtRelease } from './built-release.js'
 import { openWith } from './open-with-release.js'
 
-const EARLIER = process.env['WALRUS_EARLIER_BUILD']
+const EARLIER = builtRelease('0.7.0')
 const EARLIER_NODE = { commandFile: `${EARLIER}/dist/cluster/command/main.js` }
 const LACKS = /FORMAT_VERSION.*lacks \(revised-jobs\)/
 

@@ -12,7 +12,8 @@ import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.j
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
-import { FOLDERS } from './folders.js'
+import { isAtLeast } from '../../scripts/release/releases.mjs'
+import { FOLDERS, releasesFrom } from './folders.js'
 import { expectQueues, type StoredQueues } from './stored-queues.js'
 
 // `services.tar.gz` contains the data that a service of the release left in three places: on a killed host (`host`), on three killed nodes
@@ -39,23 +40,22 @@ import { expectQueues, type StoredQueues } from './stored-queues.js'
 //
 // From 0.7.0 on, they also have `queues`: see stored-queues.ts.
 
-/** The features in use on each release's nodes. Releases before 0.6.0 recorded none, so the nodes must recognize them in the data. */
-const RELEASES: Record<string, string[]> = {
+/**
+ * The features in use on the nodes, by the first release whose data shows them. Releases before 0.6.0 recorded none, so the nodes must
+ * recognize them in the data.
+ */
+const FEATURES_FROM: Record<string, string[]> = {
   '0.4.0': ['added-partitions', 'scheduling'],
-  '0.5.0': ['added-partitions', 'jobs', 'scheduling', 'transactions'],
-  '0.6.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'scheduling', 'transactions'],
-  '0.7.0': ['added-partitions', 'deleted-groups', 'jobs', 'paused-groups', 'queues', 'scheduling', 'transactions'],
-  '0.8.0': [
-    'added-partitions',
-    'deleted-groups',
-    'jobs',
-    'paused-groups',
-    'queues',
-    'revised-jobs',
-    'scheduling',
-    'transactions',
-  ],
+  '0.5.0': ['jobs', 'transactions'],
+  '0.6.0': ['deleted-groups', 'paused-groups'],
+  '0.7.0': ['queues'],
+  '0.8.0': ['revised-jobs'],
 }
+const featuresOf = (release: string): string[] =>
+  Object.entries(FEATURES_FROM)
+    .flatMap(([first, features]) => (isAtLeast(release, first) ? features : []))
+    .sort()
+
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
 
@@ -126,7 +126,7 @@ async function expectService(walrus: Walrus, { id: pendingId, stages, queues }: 
   expect(await historyOf('deleted')).toEqual([])
 }
 
-describe.each(Object.keys(RELEASES))('a service whose data was written by release %s', (release) => {
+describe.each(releasesFrom('0.4.0'))('a service whose data was written by release %s', (release) => {
   function unpack() {
     const directory = temporaryDirectory()
     execFileSync('tar', [
@@ -169,7 +169,7 @@ describe.each(Object.keys(RELEASES))('a service whose data was written by releas
     const walrus = await connect(tokens.all)
     const flags = ['--json', '--cluster', nodes.addresses().join(), '--secret-file', inside('made-up-secret')]
     const status = async () => JSON.parse((await runWalrus(['cluster', 'status', ...flags])).stdout)
-    await expect.poll(status).toMatchObject({ features: RELEASES[release] })
+    await expect.poll(status).toMatchObject({ features: featuresOf(release) })
     await expectService(walrus, saved)
 
     const reader = await connect(tokens.reader)

@@ -6,7 +6,7 @@ import { defineJournaledActor } from 'walrus-log'
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { openShared } from '../support/bundled.js'
-import { FOLDERS } from './folders.js'
+import { FOLDERS, releasesFrom } from './folders.js'
 import { expectQueues } from './stored-queues.js'
 
 // `shared.tar.gz` contains a shared log (`data`) whose two processes were killed. Each of them wrote one round, `a` or `b`, with the keys
@@ -21,7 +21,7 @@ import { expectQueues } from './stored-queues.js'
 // | `latest`     | 0 to 399 under three keys, compacted into merged segments |
 //
 // From 0.7.0 on, it also has queues: see stored-queues.ts.
-const RELEASES = ['0.6.0', '0.7.0', '0.8.0']
+const RELEASES = releasesFrom('0.6.0')
 const ROUNDS = ['a', 'b']
 const KEYS = numbers(0, 16).map((number) => `key-${number}`)
 
