@@ -62,7 +62,7 @@ async function writeImports(walrus) {
   await imports.add('second', { id: 'replaced', at: FAR_AT + 1, replace: true })
   await imports.add('unwanted', { id: 'removed' })
   await imports.remove('removed')
-  await imports.add('all', { id: 'yearly', cron: '0 0 1 1 *', overlap: 'skip' })
+  await imports.add('yearly', { id: 'rare', cron: '0 0 1 1 *', overlap: 'skip' })
 }
 
 /**
@@ -72,6 +72,6 @@ async function writeImports(walrus) {
 export async function writeQueues(walrus, stored) {
   await writeReports(walrus)
   await writePings(walrus, stored.isRunning)
-  if (stored.hasRevisedJobs) await writeImports(walrus)
+  if (stored.hasRevisions) await writeImports(walrus)
   return stored
 }

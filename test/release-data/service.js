@@ -80,7 +80,7 @@ async function writeSeats(walrus, soonAt) {
 
 /** Returns what the test needs to know. The caller must stop the log before `soonAt`. @param {Walrus} walrus */
 export async function writeService(walrus) {
-  const queues = await writeQueues(walrus, { isRunning: false, hasRevisedJobs: true })
+  const queues = await writeQueues(walrus, { isRunning: false, hasRevisions: true })
   const stages = await writeStages(walrus)
   const soonAt = Date.now() + SOON_MS
   const id = await writeMails(walrus, soonAt)

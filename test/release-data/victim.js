@@ -76,7 +76,7 @@ const STEPS = {
   },
 
   /** @param {Walrus} walrus */
-  queues: (walrus) => writeQueues(walrus, { isRunning: true, hasRevisedJobs: true }),
+  queues: (walrus) => writeQueues(walrus, { isRunning: true, hasRevisions: true }),
 }
 
 process.on('message', async (/** @type {[keyof typeof STEPS, string]} */ [step, argument]) => {

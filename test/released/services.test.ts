@@ -104,7 +104,11 @@ async function expectStages(walrus: Walrus, position: string): Promise<void> {
   expect(rest).toEqual(['after the position'])
 }
 
-async function expectService(walrus: Walrus, { id: pendingId, stages, queues }: Saved): Promise<void> {
+async function expectService(walrus: Walrus, release: string, { id: pendingId, stages, queues }: Saved): Promise<void> {
+  // The archive says which parts it has, so a renamed key would skip their checks.
+  expect([stages, queues, queues?.hasRevisions].map(Boolean)).toEqual(
+    ['0.5.0', '0.7.0', '0.8.0'].map((first) => isAtLeast(release, first)),
+  )
   if (queues !== undefined) await expectQueues(walrus, queues)
   if (stages !== undefined) await expectStages(walrus, stages.position)
   for (const name of SENSORS) expect(await valuesIn(walrus, name), name).toEqual(NUMBERS)
@@ -142,7 +146,7 @@ describe.each(releasesFrom('0.4.0'))('a service whose data was written by releas
   test('resumes on a host that was killed, and keeps its Kafka offsets', async () => {
     const { inside, readJson } = unpack()
     const walrus = await closedAtEnd(Walrus.open(inside('host')))
-    await expectService(walrus, readJson('host.json'))
+    await expectService(walrus, release, readJson('host.json'))
 
     const listener = await listenKafka(walrus, { port: 0 })
     onTestFinished(() => listener.close())
@@ -170,7 +174,7 @@ describe.each(releasesFrom('0.4.0'))('a service whose data was written by releas
     const flags = ['--json', '--cluster', nodes.addresses().join(), '--secret-file', inside('made-up-secret')]
     const status = async () => JSON.parse((await runWalrus(['cluster', 'status', ...flags])).stdout)
     await expect.poll(status).toMatchObject({ features: featuresOf(release) })
-    await expectService(walrus, saved)
+    await expectService(walrus, release, saved)
 
     const reader = await connect(tokens.reader)
     expect(await valuesIn(reader, SENSORS[0])).toEqual(NUMBERS)
@@ -188,6 +192,6 @@ describe.each(releasesFrom('0.4.0'))('a service whose data was written by releas
 
     const walrus = await closedAtEnd(Walrus.open(inside('restored'), { store }))
     expect(await valuesIn(walrus, 'cold')).toEqual(NUMBERS)
-    await expectService(walrus, readJson('bucket.json'))
+    await expectService(walrus, release, readJson('bucket.json'))
   })
 })

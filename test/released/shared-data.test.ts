@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { defineJournaledActor } from 'walrus-log'
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
+import { isAtLeast } from '../../scripts/release/releases.mjs'
 import { openShared } from '../support/bundled.js'
 import { FOLDERS, releasesFrom } from './folders.js'
 import { expectQueues } from './stored-queues.js'
@@ -59,5 +60,6 @@ test.each(RELEASES)('a shared log resumes from what the killed processes of rele
   const events = ROUNDS.flatMap((round) => [`${round} told`, `${round} asked`])
   for (const key of KEYS) expect(await lists.get(key).ask.with({ timeoutMs: 120_000 }).items(), key).toEqual(events)
   expect((await valuesOf(latest)).slice(-3)).toEqual([397, 398, 399])
-  if (release !== '0.6.0') await expectQueues(walrus, { isRunning: true, hasRevisedJobs: release !== '0.7.0' })
+  if (isAtLeast(release, '0.7.0'))
+    await expectQueues(walrus, { isRunning: true, hasRevisions: isAtLeast(release, '0.8.0') })
 })

@@ -25,14 +25,14 @@ export interface StoredQueues {
   /** Whether a job was running when its process was killed. */
   isRunning: boolean
   /** Whether there is a queue `imports`. */
-  hasRevisedJobs?: boolean
+  hasRevisions?: boolean
 }
 
 async function expectRevisedJobs(walrus: Walrus): Promise<void> {
   const imports = await walrus.queue<string>('imports')
   expect(await imports.get('replaced')).toMatchObject({ input: 'second', state: 'delayed', dueAt: FAR_AT + 1 })
   expect(await imports.get('removed')).toBeUndefined()
-  expect(await imports.schedules()).toMatchObject([{ id: 'yearly', input: 'all', overlap: 'skip' }])
+  expect(await imports.schedules()).toMatchObject([{ id: 'rare', input: 'yearly', overlap: 'skip' }])
   expect(await imports.get('saved')).toMatchObject({ state: 'failed' })
   await imports.retry('saved')
   const worker = imports.work((_input, { saved }) => saved)
@@ -40,8 +40,8 @@ async function expectRevisedJobs(walrus: Walrus): Promise<void> {
   await worker.close()
 }
 
-export async function expectQueues(walrus: Walrus, { isRunning, hasRevisedJobs }: StoredQueues): Promise<void> {
-  if (hasRevisedJobs) await expectRevisedJobs(walrus)
+export async function expectQueues(walrus: Walrus, { isRunning, hasRevisions }: StoredQueues): Promise<void> {
+  if (hasRevisions) await expectRevisedJobs(walrus)
   const reports = await walrus.queue<string>('reports')
   for (const [id, state] of Object.entries(STATES)) expect(await reports.get(id), id).toMatchObject({ state })
   expect(await reports.result('done')).toEqual({ pages: 3 })
