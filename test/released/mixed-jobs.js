@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 
 /** @typedef {{ kind: 'plain' | 'flaky' | 'postponed' | 'endless', value: string }} Input */
-/** @typedef {{ value: string, tenant?: string | undefined, attempt: number, startedAt: number, worker: string }} Output */
+/** @typedef {{ value: string, tenant?: string | undefined, attempt: number, saved: unknown, startedAt: number, worker: string }} Output */
 
 const DELAY_MS = 30
 const FAR_AT = Date.UTC(2126, 0, 1)
@@ -16,24 +16,29 @@ const TENANTS = ['a', 'b', 'c']
  *
  * @param {import('walrus-log').Walrus} walrus
  * @param {string} name
+ * @param {boolean} hasRevisions whether both builds have `save`, `replace`, `remove` and hooks, which came with 0.8.0
  */
-export async function startMixedJobs(walrus, name) {
+export async function startMixedJobs(walrus, name, hasRevisions) {
   /** @type {import('walrus-log').JobQueue<Input, Output>} */
   const work = await walrus.queue('work', { concurrencyPerTenant: 1 })
   const hanging = await walrus.queue('hanging')
   const parked = await walrus.queue(`${name}.parked`)
+  const reported = await walrus.queue('reported')
+  /** @param {import('walrus-log').JobInfo} job */
+  const onFailed = ({ id }) => reported.add(null, { id })
   const workers = [
     work.work(
-      async ({ kind, value }, { tenant, attempt, signal, progress, postpone }) => {
+      async ({ kind, value }, { tenant, attempt, signal, progress, postpone, save, saved }) => {
+        if (kind === 'flaky' && attempt === 1 && hasRevisions) await save(value)
         if (kind === 'flaky' && attempt === 1) throw new Error('flaky')
         if (kind === 'postponed' && Date.now() < Number(value)) return postpone(DELAY_MS)
         progress(value)
         if (kind === 'endless' && !signal.aborted) await once(signal, 'abort')
-        return { value, tenant, attempt, startedAt: Date.now(), worker: name }
+        return { value, tenant, attempt, saved, startedAt: Date.now(), worker: name }
       },
       { parallel: 2 },
     ),
-    hanging.work(() => new Promise(() => {}), { timeoutMs: DELAY_MS }),
+    hanging.work(() => new Promise(() => {}), { timeoutMs: DELAY_MS, ...(hasRevisions && { onFailed }) }),
   ]
 
   /** @param {string} id @param {Input} input @param {import('walrus-log').JobOptions} [options] */
@@ -47,8 +52,9 @@ export async function startMixedJobs(walrus, name) {
   async function run(id, input, options) {
     const earliestAt = Date.now() + (options.afterMs ?? 0)
     await add(id, input, options)
-    const { value, tenant, attempt, startedAt, worker } = await work.result(id)
+    const { value, tenant, attempt, saved, startedAt, worker } = await work.result(id)
     assert.deepEqual([value, tenant, attempt], [input.value, options.tenant, input.kind === 'flaky' ? 2 : 1], id)
+    if (input.kind === 'flaky' && hasRevisions) assert.equal(saved, input.value, id)
     assert(startedAt >= earliestAt, `${id} has started ${earliestAt - startedAt} ms early`)
     return worker
   }
@@ -66,6 +72,21 @@ export async function startMixedJobs(walrus, name) {
     await hanging.add(null, { id, retryMs: [0] })
     await assert.rejects(hanging.result(id), { code: 'JOB_FAILED', message: /HANDLER_TIMEOUT/ })
     assert.equal((await hanging.get(id))?.attempts, 2, id)
+    while (hasRevisions && (await reported.get(id)) === undefined) await pause(5)
+  }
+
+  /** @param {string} id */
+  async function replace(id) {
+    await add(id, { kind: 'plain', value: 'replaced' }, { at: FAR_AT })
+    await work.add({ kind: 'plain', value: id }, { id, replace: true })
+    assert.equal((await work.result(id)).value, id)
+  }
+
+  /** The id is the same in every round, so each removal must free it. @param {string} id */
+  async function remove(id) {
+    await add(id, { kind: 'plain', value: 'removed' }, { at: FAR_AT })
+    assert.equal(await work.remove(id), true, id)
+    assert.equal(await work.get(id), undefined, id)
   }
 
   /** The ids are the same in every round, so each clear must free them. */
@@ -100,6 +121,7 @@ export async function startMixedJobs(walrus, name) {
         cancel(`${value} endless`, 'running'),
         timeOut(value),
         clear(),
+        ...(hasRevisions ? [replace(`${value} replaced`), remove(`${name} removed`)] : []),
       ])
       return names
     },
@@ -112,12 +134,14 @@ export async function startMixedJobs(walrus, name) {
  *
  * @param {import('walrus-log').Walrus} walrus
  * @param {number} rounds of all applications together
+ * @param {boolean} hasRevisions as given to `startMixedJobs`
  */
-export async function expectMixedJobs(walrus, rounds) {
+export async function expectMixedJobs(walrus, rounds, hasRevisions) {
   const none = { waiting: 0, delayed: 0, running: 0, done: 0, failed: 0, cancelled: 0, isPaused: false }
-  const [work, hanging] = await Promise.all(
-    ['work', 'hanging'].map(async (name) => (await walrus.queue(name)).counts()),
+  const [work, hanging, reported] = await Promise.all(
+    ['work', 'hanging', 'reported'].map(async (name) => (await walrus.queue(name)).counts()),
   )
-  assert.deepEqual(work, { ...none, done: (TENANTS.length + 3) * rounds, cancelled: 2 * rounds })
+  assert.deepEqual(work, { ...none, done: (TENANTS.length + (hasRevisions ? 4 : 3)) * rounds, cancelled: 2 * rounds })
   assert.deepEqual(hanging, { ...none, failed: rounds })
+  assert.deepEqual(reported, { ...none, waiting: hasRevisions ? rounds : 0 })
 }

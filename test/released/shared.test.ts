@@ -9,6 +9,7 @@ import { temporaryDirectory } from '../../packages/cluster/test/support/temporar
 import { waiting } from '../../packages/core/test/support/waiting.js'
 import { writeQueues } from '../release-data/queues.js'
 import { openShared } from '../support/bundled.js'
+import { builtRelease } from './built-release.js'
 import { expectMixedJobs } from './mixed-jobs.js'
 import { expectQueues } from './stored-queues.js'
 
@@ -17,6 +18,11 @@ import { expectQueues } from './stored-queues.js'
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 /** How many rounds of work a process does between two steps of a deploy. */
 const ROUNDS_BETWEEN = 10
+/** The protocol still has fallbacks for the queues and entities of 0.7.0, which only that release's processes reach. */
+const PARTNERS = [
+  { release: 'the last release', root: EARLIER, hasRevisions: true },
+  { release: '0.7.0', root: builtRelease('0.7.0'), hasRevisions: false },
+]
 
 const APPEND = `
   const [entry, directory] = process.argv.slice(1)
@@ -58,8 +64,15 @@ test.runIf(EARLIER !== undefined)(
 )
 
 /** Starts `shared-service.js`, which works until `finish`. */
-async function startService(entry: string, directory: string, name: string, mailed: Set<string>) {
-  const child = fork(new URL('./shared-service.js', import.meta.url), [entry, directory, name], { execArgv: [] })
+async function startService(
+  entry: string,
+  directory: string,
+  name: string,
+  mailed: Set<string>,
+  hasRevisions: boolean,
+) {
+  const words = [entry, directory, name, String(hasRevisions)]
+  const child = fork(new URL('./shared-service.js', import.meta.url), words, { execArgv: [] })
   onTestFinished(() => kill(child))
   const exited = once(child, 'exit')
   const state = { isOwner: false, rounds: 0, jobRounds: 0, workers: [] as string[], isFinished: false }
@@ -96,75 +109,77 @@ async function startService(entry: string, directory: string, name: string, mail
   return service
 }
 
-test.runIf(EARLIER !== undefined)(
-  'processes of the last release and of this build share a log through deploys and rollbacks, with either as the owner',
-  async () => {
-    const directory = temporaryDirectory()
-    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: 'walrus-log' }
-    const mailed = new Set<string>()
-    const written: string[] = []
-    let jobRounds = 0
-    let owner = await startService(entries.earlier, directory, 'earlier-first', mailed)
-    for (const how of ['close', 'kill'] as const) {
-      for (const build of ['present', 'earlier'] as const) {
-        const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed)
-        await owner.progress()
-        await owner.until(`has a job run by ${next.name}`, () => owner.state.workers.includes(next.name))
-        await next.until(`has a job run by ${owner.name}`, () => next.state.workers.includes(owner.name))
-        expect(next.state.isOwner).toBe(false)
-        written.push(...(await owner.finish(how)))
-        jobRounds += owner.state.jobRounds
-        await next.until('becomes the owner', () => next.state.isOwner)
-        await next.progress()
-        owner = next
+for (const { release, root, hasRevisions } of PARTNERS) {
+  test.runIf(root !== undefined)(
+    `processes of ${release} and of this build share a log through deploys and rollbacks, with either as the owner`,
+    async () => {
+      const directory = temporaryDirectory()
+      const entries = { earlier: pathToFileURL(`${root}/dist/index.js`).href, present: 'walrus-log' }
+      const mailed = new Set<string>()
+      const written: string[] = []
+      let jobRounds = 0
+      let owner = await startService(entries.earlier, directory, 'earlier-first', mailed, hasRevisions)
+      for (const how of ['close', 'kill'] as const) {
+        for (const build of ['present', 'earlier'] as const) {
+          const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed, hasRevisions)
+          await owner.progress()
+          await owner.until(`has a job run by ${next.name}`, () => owner.state.workers.includes(next.name))
+          await next.until(`has a job run by ${owner.name}`, () => next.state.workers.includes(owner.name))
+          expect(next.state.isOwner).toBe(false)
+          written.push(...(await owner.finish(how)))
+          jobRounds += owner.state.jobRounds
+          await next.until('becomes the owner', () => next.state.isOwner)
+          await next.progress()
+          owner = next
+        }
       }
-    }
-    const walrus = await openShared(directory)
-    written.push(...(await owner.finish('close')))
-    await expectMixedJobs(walrus, jobRounds + owner.state.jobRounds)
+      const walrus = await openShared(directory)
+      written.push(...(await owner.finish('close')))
+      await expectMixedJobs(walrus, jobRounds + owner.state.jobRounds, hasRevisions)
 
-    const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
-    await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
-    await orders.consumer('mail', { follow: false }).each(({ value }) => void mailed.add(value!))
-    written.sort()
-    expect([...mailed].sort()).toEqual(written)
-    for (const name of ['orders', 'invoices', 'debits', 'credits', 'due'])
-      await expect
-        .poll(async () => (await valuesOf(await walrus.topic(name))).sort(), { message: name })
-        .toEqual(written)
-  },
-)
+      const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
+      await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
+      await orders.consumer('mail', { follow: false }).each(({ value }) => void mailed.add(value!))
+      written.sort()
+      expect([...mailed].sort()).toEqual(written)
+      for (const name of ['orders', 'invoices', 'debits', 'credits', 'due'])
+        await expect
+          .poll(async () => (await valuesOf(await walrus.topic(name))).sort(), { message: name })
+          .toEqual(written)
+    },
+  )
 
-test.runIf(EARLIER !== undefined)(
-  'a shard of the last release continues the entities of this build after a kill',
-  async () => {
-    const directory = temporaryDirectory()
-    const present = await startService('walrus-log', directory, 'present', new Set())
-    const { length: rounds } = await present.finish('kill')
+  test.runIf(root !== undefined)(
+    `a shard of ${release} continues the entities of this build after a kill`,
+    async () => {
+      const directory = temporaryDirectory()
+      const present = await startService('walrus-log', directory, 'present', new Set(), hasRevisions)
+      const { length: rounds } = await present.finish('kill')
 
-    const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
-    await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-    const counter = earlier.defineJournaledActor<{ add(): number }, number, number, undefined>({
-      initial: 0,
-      apply: (count, added) => count + added,
-      commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count) }),
-    })
-    const counters = await walrus.entities(counter, { topic: 'counters' })
-    const counts = await Promise.all(numbers(0, 8).map((key) => counters.get(`present ${key}`).ask.add()))
-    expect(counts.reduce((sum, count) => sum + count)).toBe(2 * rounds + counts.length)
-  },
-)
+      const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${root}/dist/index.js`).href)
+      await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+      const counter = earlier.defineJournaledActor<{ add(): number }, number, number, undefined>({
+        initial: 0,
+        apply: (count, added) => count + added,
+        commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count) }),
+      })
+      const counters = await walrus.entities(counter, { topic: 'counters' })
+      const counts = await Promise.all(numbers(0, 8).map((key) => counters.get(`present ${key}`).ask.add()))
+      expect(counts.reduce((sum, count) => sum + count)).toBe(2 * rounds + counts.length)
+    },
+  )
 
-test.runIf(EARLIER !== undefined)(
-  'the last release continues queues with a job in every state and a checkpoint, which this build has written',
-  async () => {
-    const directory = temporaryDirectory()
-    const present = await openShared(directory)
-    await writeQueues(present, { isRunning: false })
-    await present.close()
+  test.runIf(root !== undefined)(
+    `${release} continues queues with a job in every state and a checkpoint, which this build has written`,
+    async () => {
+      const directory = temporaryDirectory()
+      const present = await openShared(directory)
+      await writeQueues(present, { isRunning: false, hasRevisions })
+      await present.close()
 
-    const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
-    await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-    await expectQueues(walrus, { isRunning: false })
-  },
-)
+      const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${root}/dist/index.js`).href)
+      await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+      await expectQueues(walrus, { isRunning: false, hasRevisions })
+    },
+  )
+}

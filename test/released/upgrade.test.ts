@@ -13,6 +13,8 @@ import { reservePort } from '../../packages/cluster/test/support/ports.js'
 import { TextConnection } from '../../packages/cluster/test/support/text-connection.js'
 import { commandFile, walrus as runWalrus, startWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
+import { readJson } from '../../scripts/prepare.mjs'
+import { isAtLeast } from '../../scripts/release/releases.mjs'
 import { expectMixedJobs, startMixedJobs } from './mixed-jobs.js'
 import { Steps } from './steps.js'
 
@@ -326,10 +328,11 @@ async function startJobs(walrus: Walrus, name: string): Promise<Workload> {
 
 /** Applications of both builds that share queues. Each must have its jobs run by the other's worker too. */
 async function startQueues(clients: Record<string, Walrus>): Promise<Workload> {
+  const hasRevisions = isAtLeast(readJson(path.join(EARLIER!, 'package.json')).version, '0.8.0')
   let isOver = false
   const applications = await Promise.all(
     Object.entries(clients).map(async ([name, walrus]) => {
-      return { name, jobs: await startMixedJobs(walrus, name), rounds: 0, workers: new Set<string>() }
+      return { name, jobs: await startMixedJobs(walrus, name, hasRevisions), rounds: 0, workers: new Set<string>() }
     }),
   )
   const running = Promise.all(
@@ -354,7 +357,7 @@ async function startQueues(clients: Record<string, Walrus>): Promise<Workload> {
       await step('finish the last rounds', running)
       const total = applications.reduce((sum, { rounds }) => sum + rounds, 0)
       for (const walrus of Object.values(clients)) {
-        await step('count the jobs', expectMixedJobs(walrus, total))
+        await step('count the jobs', expectMixedJobs(walrus, total, hasRevisions))
         await step('close the client', walrus.close())
       }
     },
