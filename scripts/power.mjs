@@ -30,6 +30,7 @@ const { values } = readOptions(
     only: { type: 'string', default: Object.keys(SCENARIOS).join(), help: 'scenarios, separated by commas' },
     cuts: { type: 'number', default: '6', help: 'power failures in each round' },
     sabotage: { type: 'boolean', help: 'omit syncs in three ways instead, and fail unless each is noticed' },
+    required: { type: 'boolean', help: 'fail instead of skipping what this machine cannot run' },
     keep: { type: 'string', help: 'a directory for the disk images and marks of each fault' },
     port: { type: 'number', default: '22800', help: "the first of the nodes' six loopback ports" },
   },
@@ -55,10 +56,13 @@ function fail(line) {
   process.exitCode = 1
 }
 
+/** @param {string} reason */
+const skip = (reason) => (values.required ? fail(reason) : say(`Skipped: ${reason}`))
+
 /** Runs this script again in a mount namespace of its own, so that no mount or loop device outlives it. */
 async function runInNamespace() {
   const reason = whyUnsupported()
-  if (reason !== undefined) return say(`Skipped: this machine allows no recorded loop devices, because ${reason}`)
+  if (reason !== undefined) return skip(`this machine allows no recorded loop devices, because ${reason}`)
   await prepare()
   const root = mkdtempSync(join(tmpdir(), 'walrus-power-'))
   const env = { ...process.env, WALRUS_POWER_ROOT: root }
@@ -128,6 +132,6 @@ else {
   const place = new Workplace(root, Number(values.port))
   const systems = systemNames.filter((name) => canMount(FILE_SYSTEMS[name], place.at('probe'), place.at('mount', 0)))
   for (const name of systemNames)
-    if (!systems.includes(name)) say(`Skipped: this machine cannot mount ${name} on a loop device`)
+    if (!systems.includes(name)) skip(`this machine cannot mount ${name} on a loop device`)
   await (values.sabotage ? sabotage : search)(place, systems)
 }

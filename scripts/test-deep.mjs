@@ -57,7 +57,11 @@ const PARTS = {
       ),
   },
   // Its least work takes about 40 minutes on two cores.
-  power: { share: 2, steps: (minutes) => ['power.mjs --sabotage', `power.mjs --minutes ${minutes}`] },
+  power: {
+    share: 2,
+    steps: (minutes) =>
+      ['--sabotage', `--minutes ${minutes}`].map((how) => `power.mjs ${how}${values.release ? ' --required' : ''}`),
+  },
   mutants: { share: 2, usesSources: true, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
 

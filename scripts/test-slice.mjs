@@ -21,7 +21,7 @@ const { values, positionals } = readOptions(
     list: { type: 'boolean', help: 'only print the files' },
     'with-full': { type: 'boolean', help: 'run the full tier in the same processes, as .ci/run does' },
   },
-  'the files to run instead',
+  'the files or folders whose deep tests to run instead',
 )
 
 /** The output, or `undefined` if Git or the history is missing. @param {string[]} words */
@@ -55,9 +55,10 @@ function print(heading, files) {
   if (files.length > 0) process.stdout.write(`${heading}:\n${lines.join('')}`)
 }
 
-for (const file of positionals)
-  if (!Object.hasOwn(seconds, file)) refuse(`${file} is in no slice; run it with 'npm test -- ${file}'`)
-let files = positionals
+let files = positionals.flatMap((path) => {
+  const named = Object.keys(seconds).filter((file) => `${file}/`.startsWith(`${path}/`))
+  return named.length > 0 ? named : refuse(`${path} is in no slice; run it with 'npm test -- ${path}'`)
+})
 if (files.length === 0) {
   const sliceSeconds = SLICE_SECONDS * WORKERS
   const { near, rotating, part, parts } = chooseSlice({
@@ -99,4 +100,5 @@ if (files.length === 0 && !values['with-full']) refuse('No file of this slice ca
 
 env['WALRUS_TEST_SLICE'] = files.join()
 process.exitCode = await runNode(join(root, 'scripts/test.mjs'), [values['with-full'] ? 'full' : 'slice'], { env })
-if (files.length > 0) process.stdout.write(`To repeat the slice: npm run suite slice -- ${files.join(' ')}\n`)
+if (positionals.length === 0 && files.length > 0)
+  process.stdout.write(`To repeat the slice: npm run suite slice -- ${files.join(' ')}\n`)

@@ -1,10 +1,8 @@
 // Installs, builds, and runs one test tier (see test-tiers.mjs) or the given files: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
-import { buildEarlier, LAST_RELEASE, releaseBuilds } from './bench/earlier-build.mjs'
 import { commandFile, install, resultsFileOf, runNode } from './prepare.mjs'
 import { timesFileOf } from './test-durations.mjs'
-import { filesOf, releasesNeededBy } from './test-tiers.mjs'
 import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
 
 const [tier = 'quick', ...vitestArguments] = process.argv.slice(2)
@@ -23,10 +21,6 @@ if (process.platform !== 'linux' && !hasFiles && tier !== 'quick') {
 await install()
 rmSync(resultsFileOf(tier), { force: true })
 
-if (tier === 'deep') {
-  env['WALRUS_EARLIER_BUILD'] = buildEarlier(LAST_RELEASE)
-  env['WALRUS_RELEASE_BUILDS'] = releaseBuilds(filesOf('deep').flatMap(releasesNeededBy))
-}
 // Vitest builds the packages (vitest-setup.mjs).
 const status = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })
 if (tier === 'full' && !hasFiles && findSeaweed() === undefined) process.stderr.write(`${SERVER_MISSING}\n`)

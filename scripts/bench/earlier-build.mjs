@@ -126,12 +126,3 @@ export function buildEarlier(earlier) {
 /** The value of `WALRUS_RELEASE_BUILDS`, in which tests find these releases. @param {string[]} versions */
 export const releaseBuilds = (versions) =>
   JSON.stringify(Object.fromEntries([...new Set(versions)].map((version) => [version, buildEarlier(version)])))
-
-/** The benchmarks accept only a built directory for `--earlier`, so this replaces a version or a commit. @param {string[]} given */
-export function withEarlierBuilt(given) {
-  const words = given.flatMap((word) => /^(--earlier)=(.*)$/.exec(word)?.slice(1) ?? [word])
-  const at = words.indexOf('--earlier') + 1
-  if (at > 0 && at < words.length && !existsSync(resolve(process.env['INIT_CWD'] ?? '.', words[at])))
-    words[at] = buildEarlier(words[at])
-  return words
-}

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { BUDGETS } from '../bench/hot-path-budgets.mjs'
 import { root } from '../prepare.mjs'
 
 const run = (script: string, ...args: string[]) => {
@@ -24,8 +25,7 @@ it('a kind gets the arguments that follow it, and an unknown kind is refused wit
 })
 
 it('budgets.mjs rejects an unknown workload before it measures anything', () => {
-  const stderr =
-    'Unknown workload asks; choose from send, append, topic-append, read, each, ask, subscription, shared-job, owner-job, queue-job\n'
+  const stderr = `Unknown workload asks; choose from ${Object.keys(BUDGETS).join(', ')}\n`
   expect(run('bench/budgets.mjs', 'send', 'asks')).toEqual({ status: 2, stdout: '', stderr })
 })
 

@@ -3,18 +3,21 @@ import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { LISTED_BATCHES_MAX } from '#cluster/net/calls/packed-batches.js'
 import type { Hello } from '#cluster/net/wire/messages.js'
+import { isAtLeast } from '../../../../scripts/release/releases.mjs'
 import { CLIENT_PORT, World } from '../world/world.js'
 import { clientAddress } from './network-scene.js'
 import { helloOf, listen } from './stub-node.js'
 
 // A client tells a node's release by its greeting, and explains the refusals that are due to that release.
 
+const featuresOf = (release: string) => KNOWN_FEATURES.filter((name) => isAtLeast(release, FEATURES[name].since))
+
 /** What each release adds to the greeting on its client port. */
 const GREETINGS = {
   '0.4.0': { version: 5 },
   '0.5.0': { version: 5, canPrune: true },
-  '0.6.0': { version: 5, canPrune: true, features: KNOWN_FEATURES.filter((name) => FEATURES[name].since <= '0.6.0') },
-  '0.7.0': { canPrune: true, features: KNOWN_FEATURES.filter((name) => FEATURES[name].since <= '0.7.0') },
+  '0.6.0': { version: 5, canPrune: true, features: featuresOf('0.6.0') },
+  '0.7.0': { canPrune: true, features: featuresOf('0.7.0') },
 } satisfies Record<string, Partial<Hello>>
 
 type Release = keyof typeof GREETINGS
