@@ -1,22 +1,24 @@
 // Writes the times that test runs have measured into the committed durations.
 
-import { existsSync, statSync, writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
+import { filesIn } from './build/transpile.mjs'
 import { readOptions, refuse } from './options.mjs'
-import { readJson } from './prepare.mjs'
+import { cacheDirectory, readJson } from './prepare.mjs'
 import { DURATIONS, DURATIONS_FILE, refreshed, timesFileOf } from './test-durations.mjs'
 import { testFiles } from './test-tiers.mjs'
 
 const { positionals } = readOptions(
   'Updates scripts/test-durations.json from the test runs since its last change.',
   {},
-  'files to read instead, such as node_modules/.cache/test-times-deep.json of another checkout',
+  'files to read instead, such as node_modules/.cache/test-times-full.json of another checkout',
 )
 
 /** @param {string} file */
 const changedAt = (file) => statSync(file).mtimeMs
-const recent = ['quick', 'full', 'deep', 'slice', 'files']
+const recent = filesIn(cacheDirectory)
+  .flatMap((name) => /^test-times-(.+)\.json$/.exec(name)?.[1] ?? [])
   .map(timesFileOf)
-  .filter((file) => existsSync(file) && changedAt(file) > changedAt(DURATIONS_FILE))
+  .filter((file) => changedAt(file) > changedAt(DURATIONS_FILE))
   .sort((left, right) => changedAt(left) - changedAt(right))
 const runs = positionals.length > 0 ? positionals : recent
 if (runs.length === 0) refuse("No tests have run since the durations changed; run a tier or 'npm test -- PATH' first")

@@ -88,7 +88,7 @@ function report(done, changed, steps) {
   process.stdout.write(`${done}\n${files}\nLeft to do:\n${left}`)
 }
 
-/** The changes that finish the current version, but for its data. */
+/** The changes that finish the current version, except for its data. */
 function finishingEdits() {
   const edits = new Edits()
   const { version, hasNotes } = newestIn(edits.read(CHANGELOG))
@@ -141,6 +141,7 @@ async function finish() {
     "Measure the README's table with 'npm run bench:readme', and commit.",
     "Test that commit: '.ci/run', '.ci/run deep --release', 'npm run suite nodes' and 'npm run bench:release'.",
     "If a fix changes what is stored, or adds a public name: 'npm run release -- --store-again'.",
+    "Commit scripts/release/results.json once 'npm run test:deep -- --release --list' shows nothing to run.",
     "Run 'npm pack' in a clean checkout.",
     "Before the next change to the product: 'npm run release -- --begin NEXT_VERSION'.",
   ])
@@ -172,6 +173,16 @@ function releasedCommit({ folder, commit: registered }) {
   if (values.released === undefined && registered === undefined && git('status', '--porcelain', '-uno') !== '')
     refuse(`There are uncommitted changes, so HEAD may not be the release; commit and test them, or ${advice}`)
   return commit
+}
+
+/** What the results in a commit lack, as steps to do. They are void once the next version has begun. @param {string} commit */
+function missingResults(commit) {
+  const stored = JSON.parse(git('show', `${commit}:scripts/release/results.json`) ?? '{}')
+  if (stored.version !== current) return [`Check that ${short(commit)} was tested, because it has no recorded results.`]
+  /** @type {{ name: string, passed: boolean }[]} */
+  const results = stored.results
+  const latest = new Map(results.map(({ name, passed }) => [name, passed]))
+  return [...latest].flatMap(([name, passed]) => (passed ? [] : `Check why ${short(commit)} has FAILED '${name}'.`))
 }
 
 /** @param {string} next */
@@ -208,7 +219,10 @@ function begin(next) {
   setVersions(edits, next)
   deferSignals()
   const released = git('log', '-1', '--format=%s', commit)
-  report(`${current} is registered as ${short(commit)} (${released}), and ${next} has begun.`, edits.write(), steps)
+  report(`${current} is registered as ${short(commit)} (${released}), and ${next} has begun.`, edits.write(), [
+    ...missingResults(commit),
+    ...steps,
+  ])
 }
 
 if (values.begin === undefined && values.released !== undefined) refuse('--released needs --begin')

@@ -1,13 +1,15 @@
 // The deep tier: the slow tests, of which `.ci/run` runs only a slice, and a search for bugs on fresh seeds. It continues after a failure, and ends with
 // the result and the command of each step.
 
-import { randomInt } from 'node:crypto'
+import { spawnSync } from 'node:child_process'
+import { createHash, randomInt } from 'node:crypto'
 import { join } from 'node:path'
+import { ignorePrebuilt } from './bench/earlier-build.mjs'
 import { readOptions, refuse } from './options.mjs'
-import { prepare, root, runNode } from './prepare.mjs'
+import { prepare, readJson, root, runNode } from './prepare.mjs'
 import { RESULTS_FILE, recordResult, resultsOf } from './release/results.mjs'
 import { sum } from './test-durations.mjs'
-import { filesOf } from './test-tiers.mjs'
+import { sliceableFiles } from './test-tiers.mjs'
 
 /**
  * @typedef {object} Part
@@ -16,12 +18,19 @@ import { filesOf } from './test-tiers.mjs'
  * @property {boolean} [usesSources] it builds or packs the product itself, so it counts as loading all of it
  */
 
-const seed = randomInt(1, 1e9)
 /** The soak test needs this long to trim every internal topic. */
 const SOAK_MINUTES = 20
 
+/** Tests are skipped without these, and a release must not record that as a pass. */
+const OPTIONAL_TOOLS = [
+  ['sh', '-c', 'test -n "$WALRUS_CHROMIUM" || which chromium || which chromium-browser || which google-chrome'],
+  ['openssl', 'version'],
+  ['python3', '-c', 'import msgpack, xxhash'],
+  ['unshare', '--user', '--map-root-user', '--mount', 'true'],
+]
+
 /** One step for each package's tests, so that a fix repeats only those that load it. */
-const testFolders = () => new Set(filesOf('deep').map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))
+const testFolders = () => new Set(sliceableFiles().map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))
 
 /** @type {Record<string, Part>} */
 const PARTS = {
@@ -80,7 +89,20 @@ const parts = values.only.split(',').map((name) => {
 })
 if (Number(values.minutes) === 0) refuse('--minutes must be at least 1')
 if (process.platform !== 'linux') refuse("The deep tier needs Linux. 'npm test' and 'npm run smoke' run anywhere")
+if (values.release && !values.list && parts.includes(PARTS['tests']))
+  for (const [file, ...words] of OPTIONAL_TOOLS)
+    if (spawnSync(file, words).status !== 0)
+      refuse(
+        `'${[file, ...words].join(' ')}' fails, so tests would be skipped; '.ci/run deep --release' installs their tools`,
+      )
+if (values.release) ignorePrebuilt()
 await prepare()
+
+const { version } = readJson(join(root, 'package.json'))
+/** A release keeps its seed, so that a step that has failed meets the same faults again. */
+const seed = values.release
+  ? 1 + (createHash('sha256').update(version).digest().readUInt32BE() % 1e9)
+  : randomInt(1, 1e9)
 
 /** @param {string} step */
 async function run(step) {
@@ -93,14 +115,11 @@ async function run(step) {
   return { passed, report: [`${passed ? 'passed' : 'FAILED'} ${minutes.padStart(6)} min  ${command}`] }
 }
 
-/** A result counts for any seed, but only for the same amount of work. @param {string} step */
-const nameOf = (step) => step.replace(` --seed ${seed}`, '')
-
 /** @param {string} step @param {Part} part */
 async function runAndRecord(step, part) {
   // The sources may have changed during the last step.
   await prepare()
-  return recordResult(root, nameOf(step), () => run(step), part)
+  return recordResult(root, step, () => run(step), part)
 }
 
 // A release may run the parts one by one, and each must then do the same work.
@@ -109,12 +128,12 @@ const held = values.release ? await resultsOf(root) : undefined
 const lines = []
 for (const part of parts) {
   for (const step of part.steps(Math.max(1, Math.round((Number(values.minutes) * (part.share ?? 0)) / shares)))) {
-    const earlier = held?.get(nameOf(step))
+    const earlier = held?.get(step)
     if (earlier?.passed) lines.push(`${earlier.report}  (recorded on ${earlier.at.slice(0, 10)})`)
     else if (values.list) lines.push(`${'to run'.padEnd(19)}node scripts/${step}`)
     else {
       const { passed, report } = await (values.release ? runAndRecord(step, part) : run(step))
-      lines.push(String(report))
+      lines.push(`${report}${earlier ? `  (FAILED on ${earlier.at.slice(0, 10)}, with the same product)` : ''}`)
       if (!passed) process.exitCode = 1
     }
   }

@@ -7,13 +7,11 @@ import { buildEarlier, canBuild, LAST_RELEASE, releaseBuilds } from './bench/ear
 import { chooseSlice } from './choose-slice.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root, runNode } from './prepare.mjs'
-import { sum } from './test-durations.mjs'
-import { filesOf, needOf, releasesNeededBy, secondsOf, testFiles, WORKERS } from './test-tiers.mjs'
+import { sum, timesFileOf } from './test-durations.mjs'
+import { needOf, releasesNeededBy, secondsOf, sliceableFiles, testFiles, WORKERS } from './test-tiers.mjs'
 
 const SLICE_SECONDS = 180
 const COMMITS_READ = 30
-/** Its projects have no lockfiles, so another package's release could fail `.ci/run`. */
-const NEVER_CHOSEN = 'scripts/test/toolchains.test.ts'
 
 const { values, positionals } = readOptions(
   'Runs about three minutes of the deep tier: the files nearest to the latest changes, and one part of a rotation.',
@@ -43,11 +41,7 @@ function readTurn() {
   return count ? Number(count) : sum(testFiles().map((file) => statSync(join(root, file)).size))
 }
 
-const seconds = Object.fromEntries(
-  filesOf('deep')
-    .filter((file) => file !== NEVER_CHOSEN)
-    .map((file) => [file, secondsOf(file, ['deep'])]),
-)
+const seconds = Object.fromEntries(sliceableFiles().map((file) => [file, secondsOf(file, ['deep'])]))
 
 /** @param {string} heading @param {string[]} files */
 function print(heading, files) {
@@ -92,13 +86,17 @@ const PROVIDERS = {
 for (const [need, provide] of Object.entries(PROVIDERS)) {
   const needy = files.filter((file) => needOf(file) === need)
   if (needy.length === 0 || (await provide(needy))) continue
-  if (positionals.length > 0) refuse(`${needy[0]} needs ${need}; see docs/internals/testing.md`)
+  // Files that were asked for must run.
+  if (positionals.length > 0) process.exitCode = 1
   print(`Left out, because they need ${need}`, needy)
   files = files.filter((file) => !needy.includes(file))
 }
 if (files.length === 0 && !values['with-full']) refuse('No file of this slice can run here')
 
 env['WALRUS_TEST_SLICE'] = files.join()
-process.exitCode = await runNode(join(root, 'scripts/test.mjs'), [values['with-full'] ? 'full' : 'slice'], { env })
+// Each step of the deep tier keeps its own times, for `npm run test:durations`.
+if (positionals.length === 1) env['WALRUS_TEST_TIMES'] = timesFileOf(positionals[0].replace(/\W/g, '-'))
+const status = await runNode(join(root, 'scripts/test.mjs'), [values['with-full'] ? 'full' : 'slice'], { env })
+if (status !== 0) process.exitCode = status
 if (positionals.length === 0 && files.length > 0)
   process.stdout.write(`To repeat the slice: npm run suite slice -- ${files.join(' ')}\n`)

@@ -150,6 +150,9 @@ export function filesOf(tier) {
   return testFiles().filter((file) => tierOf(file) === tier || hasMarkedTests(file))
 }
 
+/** The deep tier's files without the toolchains, whose projects have no lockfiles, so that another package's release can fail them. */
+export const sliceableFiles = () => filesOf('deep').filter((file) => file !== 'scripts/test/toolchains.test.ts')
+
 /** The recorded duration of a file's tests in some tiers. @param {string} file @param {string[]} tiers */
 export function secondsOf(file, tiers) {
   const parts = Object.entries(DURATIONS.tests[file] ?? {}).map(([name, seconds]) => ({

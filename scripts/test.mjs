@@ -9,7 +9,7 @@ const [tier = 'quick', ...vitestArguments] = process.argv.slice(2)
 const hasFiles = vitestArguments.some((word) => !word.startsWith('-'))
 /** @type {NodeJS.ProcessEnv} */
 const env = { ...process.env, WALRUS_TEST_TIER: hasFiles ? undefined : tier, WALRUS_TEST_RESULTS: resultsFileOf(tier) }
-env['WALRUS_TEST_TIMES'] = timesFileOf(hasFiles && tier === 'quick' ? 'files' : tier)
+env['WALRUS_TEST_TIMES'] ??= timesFileOf(hasFiles && tier === 'quick' ? 'files' : tier)
 if (tier === 'toolchains') env['WALRUS_TOOLCHAINS'] = 'all'
 
 if (process.platform !== 'linux' && !hasFiles && tier !== 'quick') {

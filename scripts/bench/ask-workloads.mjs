@@ -27,7 +27,7 @@ export default defineJournaledActor(counter)
 async function open() {
   if (nodes) return Cluster?.connect(nodes.split(','))
   return Walrus.open(directory, { shared: true }).catch((error) => {
-    if (error.code !== 'INVALID_ARGUMENT') throw error
+    if (error.code !== 'INVALID_ARGUMENT' || !error.message.includes('shared')) throw error
   })
 }
 

@@ -6,8 +6,8 @@ import { resolve } from 'node:path'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
 import { RESULTS_FILE, recordResult, resultsOf } from '../release/results.mjs'
-import { buildEarlier, LAST_RELEASE } from './earlier-build.mjs'
-import { intervalOf, isTooSlow, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
+import { buildEarlier, ignorePrebuilt, LAST_RELEASE } from './earlier-build.mjs'
+import { intervalOf, isTooSlow, isUndecided, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
 import { Subject } from './subjects.mjs'
 
 /** @typedef {keyof typeof import('./subjects.mjs').PLACES} Place */
@@ -53,6 +53,8 @@ const earlier = values.earlier ?? LAST_RELEASE
 
 /** @param {string} reason @returns {never} */
 const giveUp = (reason) => refuse(`No verdict: ${reason}`)
+
+const minutesSoFar = () => (performance.now() / 60_000).toFixed(1)
 
 /** Repeats a step until the time is up. @param {number} ms @param {() => Promise<unknown>} step */
 async function repeatFor(ms, step) {
@@ -100,13 +102,17 @@ async function compare() {
     setTimeout(giveUp, limitMs - performance.now(), `a workload still ran after ${MINUTES_MAX} minutes`).unref()
   const isChosen = (/** @type {string[]} */ names) =>
     positionals.length === 0 || names.some((name) => positionals.includes(name))
+  const chosen = new Map(
+    WORKLOADS.map(([place, names]) => [place, names.filter((name) => isChosen(namesOf(place, name)))]),
+  )
   /** @type {Record<string, number>} */
   const pairs = {}
   const rows = await measureRatios(
-    new Map(WORKLOADS.map(([place, names]) => [place, names.filter((name) => isChosen(namesOf(place, name)))])),
+    chosen,
     (place, names) => {
       pairs[place] = (pairs[place] ?? 0) + 1
-      process.stderr.write(`${place}, pair ${pairs[place]}: ${names.join(' ')}\n`)
+      // It names no workload, because that would show the verdict before it is recorded.
+      process.stderr.write(`Measuring a pair, at ${minutesSoFar()} minutes\n`)
       return measurePair(builds, place, names, pairs[place] % 2 === 0)
     },
     {
@@ -115,20 +121,27 @@ async function compare() {
     },
   )
   if (rows.length === 0) giveUp(`${earlier} has none of these workloads`)
-  if (rows.some(({ ratios }) => ratios.length < PAIRS_MIN))
-    giveUp(`${PAIRS_MIN} pairs take more than ${MINUTES_MAX} minutes here; use a quiet machine`)
-  const slow = rows.filter(({ ratios }) => isTooSlow(ratios)).map(({ place, name }) => `${place}/${name}`)
-  const minutes = (performance.now() / 60_000).toFixed(1)
+  const measured = rows.filter(({ ratios }) => ratios.length >= PAIRS_MIN)
+  const slow = measured.filter(({ ratios }) => isTooSlow(ratios)).map(({ place, name }) => `${place}/${name}`)
+  if (slow.length === 0 && values.pairs === undefined && rows.some(({ ratios }) => isUndecided(ratios)))
+    giveUp(`${MINUTES_MAX} minutes were too few to rule out a large loss in every workload; use a quiet machine`)
+  const lacking = [...chosen].flatMap(([place, names]) =>
+    names
+      .filter((name) => !rows.some((row) => row.place === place && row.name === name))
+      .map((name) => `${place}/${name}`),
+  )
   const report = [
     `${'workload'.padEnd(24)}ratio  99 % bounds     pairs`,
-    ...rows.map(({ place, name, ratios }) => lineOf(place, name, ratios)),
-    `${slow.length === 0 ? 'Passed: no workload' : `Failed: ${slow.join(', ')}`} proved slower than ${earlier}. It took ${minutes} minutes.`,
+    ...measured.map(({ place, name, ratios }) => lineOf(place, name, ratios)),
+    ...(lacking.length > 0 ? [`Not measured, because ${earlier} lacks them: ${lacking.join(', ')}`] : []),
+    `${slow.length === 0 ? 'Passed: no workload' : `Failed: ${slow.join(', ')}`} proved slower than ${earlier}. It took ${minutesSoFar()} minutes.`,
   ]
   return { passed: slow.length === 0, report }
 }
 
 /** @returns {Promise<import('../release/results.mjs').Outcome>} */
 async function verdict() {
+  ignorePrebuilt()
   const name = `bench:release against ${LAST_RELEASE}`
   const recorded = (await resultsOf(root)).get(name)
   if (recorded === undefined) return recordResult(root, name, compare)

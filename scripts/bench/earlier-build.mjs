@@ -39,6 +39,12 @@ function prebuiltOf(earlier) {
   return (earlier === LAST_RELEASE && process.env['WALRUS_EARLIER_BUILD']) || named.get(earlier)
 }
 
+/** A recorded result names a release, so its run must not use whatever checkout the environment names instead. */
+export function ignorePrebuilt() {
+  delete process.env['WALRUS_EARLIER_BUILD']
+  delete process.env['WALRUS_RELEASE_BUILDS']
+}
+
 /** The full hash, or `undefined` if the repository lacks the commit. @param {string} earlier */
 function hashOf(earlier) {
   const words = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commitOf(earlier)}^{commit}`]

@@ -4,23 +4,27 @@
 // A workload gets new pairs until it is cleared, or has PAIRS_MAX. Stopping early can only pass it, so the repeated looks do not add
 // to the 1 % chance that a workload at RATIO_MIN fails.
 
+import assert from 'node:assert/strict'
+
 /** A workload fails if the upper bound of its ratio is below this. */
 export const RATIO_MIN = 0.97
-/** A workload is cleared early if its ratio is at least this, and its lower bound rules out `RATIO_RULED_OUT`. */
+/** Below this ratio, a workload gets more pairs. A higher limit would spend the time on unchanged workloads. */
 const RATIO_CLEARED = 0.95
+/** The loss that the gate must find. A workload also gets more pairs until its lower bound is above this. */
 const RATIO_RULED_OUT = 0.85
 export const PAIRS_MIN = 6
 export const PAIRS_MAX = 30
 
-/** The 99 % quantiles of Student's t, from 5 degrees of freedom. The last one is on the safe side for more. */
+/** The 99 % quantiles of Student's t, in thousandths, from 5 degrees of freedom. The last one is on the safe side for more. */
 const T_99 = [
-  3.365, 3.143, 2.998, 2.896, 2.821, 2.764, 2.718, 2.681, 2.65, 2.624, 2.602, 2.583, 2.567, 2.552, 2.539, 2.528, 2.518,
-  2.508, 2.5, 2.492, 2.485, 2.479, 2.473, 2.467, 2.462,
-]
+  3365, 3143, 2998, 2896, 2821, 2764, 2718, 2681, 2650, 2624, 2602, 2583, 2567, 2552, 2539, 2528, 2518, 2508, 2500,
+  2492, 2485, 2479, 2473, 2467, 2462,
+].map((thousandths) => thousandths / 1000)
 
 /** The geometric mean of at least `PAIRS_MIN` ratios, and its one-sided 99 % bounds. @param {number[]} ratios */
 export function intervalOf(ratios) {
   const logs = ratios.map(Math.log)
+  assert(logs.every(Number.isFinite), 'each build has performed operations')
   const mean = logs.reduce((sum, log) => sum + log) / logs.length
   const variance = logs.reduce((sum, log) => sum + (log - mean) ** 2, 0) / (logs.length - 1)
   const margin = T_99[Math.min(logs.length - PAIRS_MIN, T_99.length - 1)] * Math.sqrt(variance / logs.length)
@@ -36,6 +40,11 @@ export function needsPair(ratios) {
 
 /** @param {number[]} ratios of one workload, once it gets no more pairs */
 export const isTooSlow = (ratios) => intervalOf(ratios).upper < RATIO_MIN
+
+/** Whether the time ran out before the pairs could prove a loss, or rule out a large one. @param {number[]} ratios */
+export const isUndecided = (ratios) =>
+  ratios.length < PAIRS_MIN ||
+  (ratios.length < PAIRS_MAX && !isTooSlow(ratios) && intervalOf(ratios).lower <= RATIO_RULED_OUT)
 
 /** A pair may take this many times as long as the last one in its place. */
 const PAIR_TIME_FACTOR = 1.5

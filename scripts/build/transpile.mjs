@@ -10,6 +10,9 @@ const BUILD_INFO = '.tsbuildinfo'
 /** The time of the last change of any kind, because a file that is moved back keeps its old time of modification. @param {string} file */
 export const changedMs = (file) => statSync(file, { throwIfNoEntry: false })?.ctimeMs ?? 0
 
+/** For output, whose time of change also moves when release/product.mjs resets its access time. @param {string} file */
+const writtenMs = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0
+
 /** @param {string} folder */
 export const filesIn = (folder) =>
   existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }) : []
@@ -46,7 +49,7 @@ export async function transpile(folder, settingsMs, tsc) {
   const sourceOf = (/** @type {string} */ module) => join(folder, 'src', `${module}.ts`)
   const files = modulesOf(folder)
     .filter(
-      (module) => changedMs(join(folder, 'dist', `${module}.js`)) <= Math.max(changedMs(sourceOf(module)), settingsMs),
+      (module) => writtenMs(join(folder, 'dist', `${module}.js`)) <= Math.max(changedMs(sourceOf(module)), settingsMs),
     )
     .map(sourceOf)
   if (files.length === 0) return

@@ -4,14 +4,18 @@
 // are reset before the run. That covers every thread and process, also a killed one, and slows nothing down.
 
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync, statSync, utimesSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, utimesSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { filesIn } from '../build/transpile.mjs'
 import { readJson } from '../prepare.mjs'
 
 /** The libraries and the manifest. Every run depends on them. */
 const LIBRARIES = 'libraries'
-const PUBLIC_TYPES = 'api/walrus-log.api.md'
+const PUBLIC_TYPES = 'types'
+/** The declarations are built only on request, so their report and the script that rolls them up stand for them. */
+const PUBLIC_TYPES_FILES = ['api/walrus-log.api.md', 'scripts/build/declarations.mjs']
+const IGNORED_FIELDS = ['description', 'keywords', 'scripts', 'devDependencies']
 
 /** @typedef {Map<string, string>} Hashes by part */
 
@@ -36,13 +40,33 @@ function partsOf(build) {
   return parts
 }
 
+/**
+ * Adds the name and version of each installed library that a package needs, also through others.
+ *
+ * @param {string} folder
+ * @param {Set<string>} found
+ */
+function addLibraries(folder, found) {
+  const file = join(folder, 'package.json')
+  const { dependencies, optionalDependencies } = readJson(file)
+  for (const name of Object.keys({ ...dependencies, ...optionalDependencies })) {
+    const places = createRequire(file).resolve.paths(name) ?? []
+    const installed = places.map((place) => join(place, name)).find((place) => existsSync(join(place, 'package.json')))
+    if (installed === undefined) continue
+    const library = `${name}@${readJson(join(installed, 'package.json')).version}`
+    if (!found.has(library)) addLibraries(realpathSync(installed), found.add(library))
+  }
+  return found
+}
+
 /** @param {string} build */
 function librariesOf(build) {
-  const { scripts: _scripts, devDependencies: _tools, ...published } = readJson(join(build, 'package.json'))
-  const installed = Object.keys(published.dependencies).map((name) => `node_modules/${name}/package.json`)
+  const fields = Object.entries(readJson(join(build, 'package.json'))).filter(
+    ([name]) => !IGNORED_FIELDS.includes(name),
+  )
   const patches = filesIn(join(build, 'patches')).map((name) => `patches/${name}`)
-  const files = [...installed, ...patches.sort(), 'dist/THIRD-PARTY-NOTICES.txt']
-  return [JSON.stringify(published), ...files.map((file) => readFileSync(join(build, file)))]
+  const files = [...patches.sort(), 'dist/THIRD-PARTY-NOTICES.txt'].map((file) => readFileSync(join(build, file)))
+  return [JSON.stringify(fields), ...addLibraries(build, new Set()), ...files]
 }
 
 /** Comments and formatting do not count. @param {string} build the root of a built tree @returns {Promise<Hashes>} */
@@ -52,13 +76,13 @@ export async function hashParts(build) {
   /** @param {string} file */
   const codeOf = (file) => {
     const text = readFileSync(join(build, file), 'utf8')
-    if (file.endsWith('.css')) return text
+    if (!file.endsWith('js')) return text
     const { code, errors } = minifySync(file, text, { compress: false, mangle: false })
     return errors.length === 0 ? code : text
   }
   const hashes = new Map([
     [LIBRARIES, hashOf(librariesOf(build))],
-    [PUBLIC_TYPES, hashOf([readFileSync(join(build, PUBLIC_TYPES))])],
+    [PUBLIC_TYPES, hashOf(PUBLIC_TYPES_FILES.map(codeOf))],
   ])
   for (const [part, files] of partsOf(build)) hashes.set(part, hashOf(files.flatMap((file) => [file, codeOf(file)])))
   return hashes
@@ -67,6 +91,13 @@ export async function hashParts(build) {
 /** One hash for some parts, or for the whole product. @param {Hashes} hashes @param {string[]} [parts] */
 export const hashOfParts = (hashes, parts = [...hashes.keys()]) =>
   hashOf(parts.toSorted().flatMap((part) => [part, hashes.get(part) ?? '']))
+
+/** When each file was last written. Take this after `watchLoads`, which rounds those times. @param {string} build */
+export const writeTimesOf = (build) =>
+  [...partsOf(build).values()]
+    .flat()
+    .map((file) => statSync(join(build, file)).mtimeMs.toFixed(0))
+    .join()
 
 /** Even with `relatime`, Linux updates an access time that is older than the file's last change. @param {string} file */
 const resetAccessTime = (file) => utimesSync(file, 0, statSync(file).mtime)

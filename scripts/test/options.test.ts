@@ -1,8 +1,10 @@
 import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { BUDGETS } from '../bench/hot-path-budgets.mjs'
 import { root } from '../prepare.mjs'
+import { filesOf, sliceableFiles } from '../test-tiers.mjs'
 
 const run = (script: string, ...args: string[]) => {
   const words = [join(root, 'scripts', script), ...args]
@@ -27,6 +29,21 @@ it('a kind gets the arguments that follow it, and an unknown kind is refused wit
 it('budgets.mjs rejects an unknown workload before it measures anything', () => {
   const stderr = `Unknown workload asks; choose from ${Object.keys(BUDGETS).join(', ')}\n`
   expect(run('bench/budgets.mjs', 'send', 'asks')).toEqual({ status: 2, stdout: '', stderr })
+})
+
+it("the deep tier's steps run every deep test once, and the nightly jobs run every part", () => {
+  const stepsOf = (...words: string[]) =>
+    run('test-deep.mjs', '--list', ...words)
+      .stdout.trim()
+      .split('\n')
+  const folders = stepsOf('--only', 'tests').map((line) => line.split(' ').at(-1))
+  const filesOfSteps = folders.map((folder) => sliceableFiles().filter((file) => file.startsWith(`${folder}/`)))
+  expect(filesOfSteps).not.toContainEqual([])
+  expect([...filesOfSteps.flat(), 'scripts/test/toolchains.test.ts'].sort()).toEqual(filesOf('deep').sort())
+
+  const nightly = readFileSync(join(root, '.github/workflows/nightly.yml'), 'utf8')
+  const parts = [...nightly.matchAll(/"--only ([\w,]+)/g)].map(([, names]) => names)
+  expect(stepsOf('--only', parts.join())).toHaveLength(stepsOf().length)
 })
 
 it('bench-release.mjs rejects options that would measure nothing', () => {

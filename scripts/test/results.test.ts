@@ -12,7 +12,9 @@ const manifest = (more = {}) => JSON.stringify({ version: '1.0.0', type: 'module
 
 const FILES = {
   'package.json': manifest(),
-  'node_modules/a/package.json': '{ "version": "1.0.0" }',
+  'node_modules/a/package.json': '{ "version": "1.0.0", "dependencies": { "c": "^1" } }',
+  'node_modules/c/package.json': '{ "version": "1.0.0" }',
+  'scripts/build/declarations.mjs': '',
   'api/walrus-log.api.md': 'export const one: 1',
   'dist/THIRD-PARTY-NOTICES.txt': 'b 1.0.0',
   // The thread loads a file, and then its process is killed.
@@ -55,7 +57,10 @@ describe('a recorded result', { tags: 'linux' }, () => {
   it.each([
     ['tests and prose', { 'test/a.test.ts': 'test()', 'README.md': 'Text' }],
     ['comments and formatting', { 'packages/core/dist/log/log.js': '/** One. */\nexport const one =\n  1; // Why' }],
-    ['the tools of development', { 'package.json': manifest({ scripts: { a: 'b' }, devDependencies: { c: '1' } }) }],
+    [
+      'the tools of development',
+      { 'package.json': manifest({ description: 'A log', scripts: { a: 'b' }, devDependencies: { c: '1' } }) },
+    ],
   ])('holds after a change of %s', async (_, change) => {
     const { build, write, check, held } = builtTree()
     await recordResult(build, 'loads', check)
@@ -68,6 +73,7 @@ describe('a recorded result', { tags: 'linux' }, () => {
     ['a file of the bundle that a thread has loaded', { 'dist/lib/thread.js': 'process.exit()' }],
     ['a loaded module', { 'packages/core/dist/log/log.js': 'export const one = 2' }],
     ['an installed library', { 'node_modules/a/package.json': '{ "version": "1.0.1" }' }],
+    ["a library's own dependency", { 'node_modules/c/package.json': '{ "version": "1.0.1" }' }],
     ['a bundled library', { 'dist/THIRD-PARTY-NOTICES.txt': 'b 1.0.1' }],
     ['the version', { 'package.json': manifest({ version: '1.1.0' }) }],
   ])('is void after a change of %s', async (_, change) => {
@@ -92,9 +98,12 @@ describe('a recorded result', { tags: 'linux' }, () => {
     expect(await held()).toEqual(keepsAccessTimes(build) ? ['loads'] : [])
   })
 
-  it('is void if the product has changed during its run', async () => {
+  it('is missing if the product has changed during its run, even if that was reverted', async () => {
     const { build, write, check, held } = builtTree()
-    await recordResult(build, 'loads', () => check().finally(() => write({ 'dist/lib/kafka.js': '' })))
+    await recordResult(build, 'loads', () => {
+      write({ 'dist/lib/thread.js': '' })
+      return check().finally(() => write(FILES))
+    })
     expect(await held()).toEqual([])
   })
 
@@ -103,6 +112,16 @@ describe('a recorded result', { tags: 'linux' }, () => {
     await recordResult(build, 'loads', () => check().finally(() => watchLoads(build)))
     write({ 'dist/lib/thread.js': '' })
     expect(await held()).toEqual([])
+  })
+
+  it('holds again once a fix is reverted, if it is a failure', async () => {
+    const { build, write, check } = builtTree()
+    await recordResult(build, 'loads', check)
+    write({ 'dist/lib/thread.js': '' })
+    await recordResult(build, 'loads', async () => ({ ...(await check()), passed: true }))
+    expect((await resultsOf(build)).get('loads')?.passed).toBe(true)
+    write(FILES)
+    expect((await resultsOf(build)).get('loads')?.passed).toBe(false)
   })
 
   it('is not replaced by a run that ends without an outcome', async () => {

@@ -5,7 +5,7 @@ import { Walrus } from 'walrus-log'
 import * as cluster from '#cluster/index.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
-import * as consolePackage from '../../packages/console/src/index.js'
+import * as consolePackage from '../../packages/console/dist/index.js'
 
 /** The public names that applications and scripts rely on: exports, members of API objects, and command flags. */
 export async function faceOf(): Promise<Set<string>> {

@@ -1,6 +1,6 @@
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { GatheredWrites } from '../../src/net/wire/gathered-writes.js'
+import { GatheredWrites } from '#cluster/net/wire/gathered-writes.js'
 
 /** A connection that records its system calls. The test decides when each turn ends. */
 function connection() {
