@@ -102,9 +102,10 @@ export class Cleanings {
       const gone = [...this.#segments].filter(
         ([file, inode]) => file.startsWith(topic + path.sep) && segments.get(file) !== inode,
       )
-      // A topic that was never written, such as the inbox of entities on one host, has nothing to clean.
-      if (this.counts.has(topic) || bytesOf(files) > EMPTY_BYTES_MAX)
-        this.counts.set(topic, (this.counts.get(topic) ?? 0) + gone.length)
+      // A topic that was never written has nothing to clean. An inbox gets only what could not be relayed, so it may never fill a segment.
+      const partitions = new Set(files.map(({ file }) => path.dirname(file))).size
+      const isUsed = topic.endsWith('.inbox') ? files.length > partitions : bytesOf(files) > EMPTY_BYTES_MAX
+      if (this.counts.has(topic) || isUsed) this.counts.set(topic, (this.counts.get(topic) ?? 0) + gone.length)
     }
     this.#segments = segments
   }
