@@ -35,7 +35,10 @@ const { values, positionals } = readOptions(
 The verdict is recorded in ${RESULTS_FILE}, and stands until the measured code changes. With any argument, the run gates nothing.`,
   {
     earlier: { type: 'string', help: 'a version, commit or built directory to compare with instead' },
-    pairs: { type: 'number', help: 'measure each workload in exactly this many pairs, without a time limit' },
+    pairs: {
+      type: 'number',
+      help: `measure each workload in exactly this many pairs, at least ${PAIRS_MIN}, without a time limit`,
+    },
   },
   'workloads or places, such as each, cluster or host/send (default: all)',
 )
@@ -45,7 +48,7 @@ const known = WORKLOADS.flatMap(([place, names]) => names.flatMap((name) => name
 for (const word of positionals)
   if (!known.includes(word))
     refuse(
-      `Unknown workload ${word}; choose from ${[...new Set(known)].filter((name) => !name.includes('/')).join(', ')}`,
+      `Unknown workload ${word}; the places have these:${WORKLOADS.map(([place, names]) => `\n  ${place}: ${names.join(', ')}`).join('')}`,
     )
 if (Number(values.pairs) < PAIRS_MIN) refuse(`--pairs must be at least ${PAIRS_MIN}`)
 const isGate = positionals.length === 0 && values.earlier === undefined && values.pairs === undefined

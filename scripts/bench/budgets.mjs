@@ -8,7 +8,7 @@ import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
 const names = Object.keys(BUDGETS)
 const nameWidth = 2 + names.reduce((width, { length }) => Math.max(width, length), 0)
 const { values, positionals } = readOptions(
-  'Counts what one operation or start costs, such as function calls, messages, syncs and threads, and compares that with the budgets.',
+  'Counts what one operation or start costs, such as function calls, messages, syncs and threads, and prints each count with its budget. Exits with 1 if one is over.',
   { earlier: { type: 'string', help: 'a version or commit to measure instead of this build' } },
   `workload names: ${names.join(', ')} (default: all)`,
 )
@@ -21,7 +21,9 @@ for (const name of positionals.length > 0 ? positionals : names) {
   const costs = await costsOf(build, name)
   const over = overBudget(name, costs)
   const cells = Object.entries(costs).map(([quantity, cost]) =>
-    `${quantity} ${cost >= 1000 ? Math.round(cost) : +cost.toPrecision(3)}`.padEnd(quantity.length + 10),
+    `${quantity} ${cost >= 1000 ? Math.round(cost) : +cost.toPrecision(3)}/${BUDGETS[name][quantity]}`.padEnd(
+      quantity.length + 16,
+    ),
   )
   process.stdout.write(
     `${name.padEnd(nameWidth)}${cells.join('').trimEnd()}\n${over.map((line) => `  ${line}\n`).join('')}`,

@@ -3,6 +3,7 @@
 
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { refuse } from '../options.mjs'
 import { readJson } from '../prepare.mjs'
 import { hashOfParts, hashParts, watchLoads, writeTimesOf } from './product.mjs'
 
@@ -23,8 +24,14 @@ export const RESULTS_FILE = 'scripts/release/results.json'
 /** @param {string} build @returns {{ version: string, results: (Outcome & Origin)[] }} oldest first */
 function readResults(build) {
   const { version } = readJson(join(build, 'package.json'))
-  const stored = existsSync(join(build, RESULTS_FILE)) ? readJson(join(build, RESULTS_FILE)) : undefined
-  return stored?.version === version ? stored : { version, results: [] }
+  try {
+    const stored = existsSync(join(build, RESULTS_FILE)) ? readJson(join(build, RESULTS_FILE)) : undefined
+    return stored?.version === version ? stored : { version, results: [] }
+  } catch (error) {
+    return refuse(
+      `${RESULTS_FILE} cannot be read: ${Object(error).message}. In a merge, keep the results of both sides`,
+    )
+  }
 }
 
 /** The latest result of each check that holds for a build. @param {string} build the root of a built tree */

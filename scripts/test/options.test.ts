@@ -50,6 +50,6 @@ it('bench-release.mjs rejects options that would measure nothing', () => {
   const refusal = (stderr: string) => ({ status: 2, stdout: '', stderr })
   expect(run('bench/bench-release.mjs', '--pairs', '5')).toEqual(refusal('--pairs must be at least 6\n'))
   expect(run('bench/bench-release.mjs', 'host/put-16')).toEqual(
-    refusal(expect.stringMatching(/^Unknown workload host\/put-16; choose from host, append-1, /)),
+    refusal(expect.stringMatching(/^Unknown workload host\/put-16; the places have these:\n {2}host: append-1, /)),
   )
 })
