@@ -10,10 +10,9 @@ const { Cluster, Walrus, defineJournaledActor } = await importBuild(build)
 
 const VALUE = new Uint8Array(727)
 const KEYS = 2000
-/** The record count for fixed-size workloads. */
-const RECORDS = nodes.length === 0 ? 300_000 : 100_000
-const SUBSCRIBED = RECORDS / 10
-const BACKLOG = RECORDS / 10
+// The sizes of one run, which takes a few tenths of a second, so that the builds take several turns.
+const [RECORDS, SENT, BACKLOG] = nodes.length === 0 ? [300_000, 100_000, 10_000] : [100_000, 20_000, 5000]
+const SUBSCRIBED = 10_000
 
 /** @typedef {Pick<import('../../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe' | 'queue'>} Log */
 /** @type {import('./workload-parts.mjs').Workloads} */
@@ -37,9 +36,9 @@ function addLogWorkloads(walrus) {
     const producer = (await openSink()).producer()
     return () =>
       rateOf(async () => {
-        for (let n = 0; n < RECORDS; n++) while (!producer.send(VALUE)) await producer.ready()
+        for (let n = 0; n < SENT; n++) while (!producer.send(VALUE)) await producer.ready()
         await producer.flush()
-        return RECORDS
+        return SENT
       })
   }
   workloads['read'] = async () => {
