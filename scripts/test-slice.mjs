@@ -10,11 +10,11 @@ import { root, runNode } from './prepare.mjs'
 import { sum, timesFileOf } from './test-durations.mjs'
 import { needOf, releasesNeededBy, secondsOf, sliceableFiles, testFiles, WORKERS } from './test-tiers.mjs'
 
-const SLICE_SECONDS = 180
+const SLICE_SECONDS = 90
 const COMMITS_READ = 30
 
 const { values, positionals } = readOptions(
-  'Runs about three minutes of the deep tier: the files nearest to the latest changes, and one part of a rotation.',
+  'Runs about 90 seconds of the deep tier: the files nearest to the latest changes, and one part of a rotation.',
   {
     list: { type: 'boolean', help: 'only print the files' },
     'with-full': { type: 'boolean', help: 'run the full tier in the same processes, as .ci/run does' },
