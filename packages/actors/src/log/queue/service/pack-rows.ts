@@ -1,5 +1,5 @@
 // Packs the arrays of entries and grants into the same bytes as `pack`, to which it leaves all but numbers, short ids and buffers. msgpackr's packer is
-// one large function, which V8 compiles again for each new kind of value. In a node's first backlogs, it took an eighth of the leader's time.
+// one large function, which V8 compiles again for each new kind of value. The queue's README has the gain.
 
 import { pack } from '../../values/msgpack.js'
 
