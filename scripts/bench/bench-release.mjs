@@ -7,7 +7,7 @@ import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
 import { RESULTS_FILE, recordResult, resultsOf } from '../release/results.mjs'
 import { buildEarlier, ignorePrebuilt, LAST_RELEASE } from './earlier-build.mjs'
-import { intervalOf, isTooSlow, isUndecided, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
+import { hasVerdict, intervalOf, isTooSlow, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
 import { Subject } from './subjects.mjs'
 
 /** @typedef {keyof typeof import('./subjects.mjs').PLACES} Place */
@@ -126,7 +126,7 @@ async function compare() {
   if (rows.length === 0) giveUp(`${earlier} has none of these workloads`)
   const measured = rows.filter(({ ratios }) => ratios.length >= PAIRS_MIN)
   const slow = measured.filter(({ ratios }) => isTooSlow(ratios)).map(({ place, name }) => `${place}/${name}`)
-  if (slow.length === 0 && values.pairs === undefined && rows.some(({ ratios }) => isUndecided(ratios)))
+  if (values.pairs === undefined && !hasVerdict(rows.map(({ ratios }) => ratios)))
     giveUp(`${MINUTES_MAX} minutes were too few to rule out a large loss in every workload; use a quiet machine`)
   const lacking = [...chosen].flatMap(([place, names]) =>
     names

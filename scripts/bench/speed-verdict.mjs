@@ -42,9 +42,18 @@ export function needsPair(ratios) {
 export const isTooSlow = (ratios) => intervalOf(ratios).upper < RATIO_MIN
 
 /** Whether the time ran out before the pairs could prove a loss, or rule out a large one. @param {number[]} ratios */
-export const isUndecided = (ratios) =>
+const isUndecided = (ratios) =>
   ratios.length < PAIRS_MIN ||
   (ratios.length < PAIRS_MAX && !isTooSlow(ratios) && intervalOf(ratios).lower <= RATIO_RULED_OUT)
+
+/**
+ * A pass needs every workload decided. Where more are undecided than too slow, the machine is so noisy that a failure may be chance too.
+ *
+ * @param {number[][]} workloads the ratios of each
+ */
+export const hasVerdict = (workloads) =>
+  workloads.filter(isUndecided).length <=
+  workloads.filter((ratios) => ratios.length >= PAIRS_MIN && isTooSlow(ratios)).length
 
 /** A pair may take this many times as long as the last one in its place. */
 const PAIR_TIME_FACTOR = 1.5
