@@ -2,10 +2,10 @@
 // commit has passed its tests, `--begin` registers it and begins the next version. Each checks everything before it writes anything, and
 // can be repeated. CONTRIBUTING.md has the steps in between.
 
-import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
+import { fullHashOf, git } from './git.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { packageFolders, readJson, root, runNode } from './prepare.mjs'
 import { Edits } from './release/edits.mjs'
@@ -38,12 +38,6 @@ const { values } = readOptions(
 const current = readJson(join(root, 'package.json')).version
 const releases = readReleases()
 const stored = releases.find(({ version }) => version === current)
-
-/** The output, or `undefined` if the command fails. @param {string[]} words */
-function git(...words) {
-  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8', maxBuffer: 1 << 26 })
-  return status === 0 ? stdout.trim() : undefined
-}
 
 /** @param {string} commit */
 const short = (commit) => commit.slice(0, SHORT_HASH_LENGTH)
@@ -149,8 +143,9 @@ async function finish() {
 
 /** @param {string} name @returns {string} the full hash */
 function resolveCommit(name) {
-  const commit = git('rev-parse', '--verify', '--quiet', '--end-of-options', `${name}^{commit}`)
-  return commit ?? refuse(`'${name}' is no commit of this repository; give the released commit with --released`)
+  return (
+    fullHashOf(name) ?? refuse(`'${name}' is no commit of this repository; give the released commit with --released`)
+  )
 }
 
 /** Returns the commit to register, after checking that it is the finished current version. @param {Release} release */

@@ -1,10 +1,10 @@
 // Runs a slice of the deep tier: the files nearest to the latest changes, and one part of a rotation through all files.
 
-import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildEarlier, canBuild, LAST_RELEASE, releaseBuilds } from './bench/earlier-build.mjs'
 import { chooseSlice } from './choose-slice.mjs'
+import { git } from './git.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root, runNode } from './prepare.mjs'
 import { sum, timesFileOf } from './test-durations.mjs'
@@ -21,12 +21,6 @@ const { values, positionals } = readOptions(
   },
   'the files or folders whose deep tests to run instead',
 )
-
-/** The output, or `undefined` if Git or the history is missing. @param {string[]} words */
-function git(...words) {
-  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8', maxBuffer: 1 << 26 })
-  return status === 0 ? stdout.trim() : undefined
-}
 
 /** The uncommitted paths, and those of each recent commit. A commit without a parent, as in a shallow clone, shows no change. */
 function readChanges() {

@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { fullHashOf } from '../git.mjs'
 import { root } from '../prepare.mjs'
 import { readReleases } from '../release/releases.mjs'
 
@@ -45,15 +46,8 @@ export function ignorePrebuilt() {
   delete process.env['WALRUS_RELEASE_BUILDS']
 }
 
-/** The full hash, or `undefined` if the repository lacks the commit. @param {string} earlier */
-function hashOf(earlier) {
-  const words = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commitOf(earlier)}^{commit}`]
-  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8' })
-  return status === 0 ? stdout.trim() : undefined
-}
-
 /** Whether `buildEarlier` has a source for it, which a shallow clone may lack. @param {string} earlier */
-export const canBuild = (earlier) => Boolean(prebuiltOf(earlier) || hashOf(earlier))
+export const canBuild = (earlier) => Boolean(prebuiltOf(earlier) || fullHashOf(commitOf(earlier)))
 
 /** Does what needs write access to the cache, which another user may own. @template T @param {() => T} change */
 function maybeChange(change) {
@@ -96,7 +90,7 @@ export function buildEarlier(earlier) {
     )
     process.exit(1)
   }
-  const commit = hashOf(earlier) ?? fail()
+  const commit = fullHashOf(commitOf(earlier)) ?? fail()
   const cache = resolve(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'walrus-log/builds')
   // Native addons are selected at install time.
   const cached = join(cache, `${commit}-${process.platform}-${process.arch}`)
