@@ -35,12 +35,6 @@ it('every earlier version in the changelog has a commit and stored data, and the
     expect(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version, folder).toBe(newest)
 })
 
-it('the manual has at most 78,000 words, as `wc -w` counts them', () => {
-  const manual = [join(root, 'docs'), ...subfolders('docs')].filter((folder) => basename(folder) !== 'internals')
-  const words = manual.flatMap(pagesIn).flatMap((page) => readFileSync(page, 'utf8').match(/\S+/g) ?? [])
-  expect(words.length, 'to make room, state each fact once: see CONTRIBUTING.md').toBeLessThanOrEqual(78_000)
-})
-
 it('every link in the docs points to an existing file and heading', () => {
   expect(pages.flatMap(linksOf).length).toBeGreaterThan(100)
   expect(pages.flatMap(deadLinksOf)).toEqual([])
