@@ -15,7 +15,13 @@ test('a pause of the whole process does not make a busy thread count as blocked'
   memory.words[threadAt(1) + THREAD_DOORBELL_AT] = DOORBELL_AWAKE
   const reportedMs: number[] = []
   const report = (): void => void reportedMs.push(clock.nowMs())
-  new ThreadWatch(memory, 5000, () => [1], report).start()
+  new ThreadWatch(
+    memory,
+    5000,
+    () => [1],
+    report,
+    () => undefined,
+  ).start()
   clock.advance(1000)
   clock.moveTo(60_000)
   clock.advance(10_000)

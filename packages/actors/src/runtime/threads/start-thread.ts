@@ -40,6 +40,8 @@ export interface StartedThread {
   postMessage(message: unknown, transferList?: NonNullable<WorkerOptions['transferList']>): void
   ref(): void
   unref(): void
+  /** How long the thread's event loop has waited for events so far. Does not wake the thread. Undefined on Bun, which cannot tell. */
+  idleMs(): number | undefined
   /** Returns `ended`. */
   terminate(): Promise<ThreadEnd>
 }
@@ -108,6 +110,7 @@ export function startThread(entry: URL, options: ThreadOptions): StartedThread {
     postMessage: (message, transferred) => port.postMessage(message, transferred),
     ref: () => worker.ref(),
     unref: () => worker.unref(),
+    idleMs: () => ('bun' in process.versions ? undefined : worker.performance.eventLoopUtilization().idle),
     terminate() {
       void worker.terminate()
       return ended

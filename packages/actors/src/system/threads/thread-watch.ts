@@ -1,3 +1,4 @@
+import { ring } from '../../runtime/lanes/doorbell.js'
 import { DOORBELL_SLEEPING } from '../../runtime/memory/layout.js'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
@@ -20,6 +21,7 @@ const IDLE_FACTOR_MAX = 16
 
 interface Seen {
   heartbeat: number
+  idleMs: number | undefined
   /** The checks that have found it busy since. They are counted, so that a pause of the whole process is not taken for a blocked thread. */
   checks: number
   isBlocked: boolean
@@ -28,6 +30,9 @@ interface Seen {
 /**
  * Detects threads that have work but do not return to their loop, by sampling their turn counters in shared memory. Costs those threads
  * nothing. Runs in thread 0, and does not keep the process alive.
+ *
+ * A consumer or a timer can block a thread whose actors have no work. So a thread whose event loop has not waited since the last check is
+ * rung, and then owes a turn.
  */
 export class ThreadWatch {
   readonly #memory: ActorMemory
@@ -35,22 +40,28 @@ export class ThreadWatch {
   readonly #checkMs: number
   readonly #onChange: (thread: number, isBlocked: boolean) => void
   readonly #threads: () => Iterable<number>
+  readonly #idleMsOf: (thread: number) => number | undefined
   readonly #seen = new Map<number, Seen>()
   #timer: NodeJS.Timeout | undefined
   #factor = 1
 
-  /** `threads` returns the threads to check. `onChange` is called once when a thread blocks, and once when it recovers. */
+  /**
+   * `threads` returns the threads to check. `onChange` is called once when a thread blocks, and once when it recovers. For `idleMsOf`, see
+   * `StartedThread.idleMs`.
+   */
   constructor(
     memory: ActorMemory,
     blockedMs: number,
     threads: () => Iterable<number>,
     onChange: (thread: number, isBlocked: boolean) => void,
+    idleMsOf: (thread: number) => number | undefined,
   ) {
     this.#memory = memory
     this.#blockedMs = blockedMs
     this.#checkMs = Math.min(blockedMs / CHECKS_PER_REPORT, CHECK_MS_MAX)
     this.#threads = threads
     this.#onChange = onChange
+    this.#idleMsOf = idleMsOf
   }
 
   /** Called when some thread has work. Resumes checking at the full rate. */
@@ -87,12 +98,15 @@ export class ThreadWatch {
     const at = threadAt(thread)
     const heartbeat = Atomics.load(this.#memory.words, at + THREAD_HEARTBEAT_AT)
     const seen = this.#seen.get(thread)
+    const idleMs = this.#idleMsOf(thread)
+    if (idleMs !== undefined && idleMs === seen?.idleMs) ring(this.#memory.words, at + THREAD_DOORBELL_AT)
     const isBusy = this.#isBusy(at)
     if (seen === undefined || !isBusy || seen.heartbeat !== heartbeat) {
-      this.#seen.set(thread, { heartbeat, checks: 0, isBlocked: false })
+      this.#seen.set(thread, { heartbeat, idleMs, checks: 0, isBlocked: false })
       if (seen?.isBlocked) this.#onChange(thread, false)
       return isBusy || seen?.heartbeat !== heartbeat
     }
+    seen.idleMs = idleMs
     if (!seen.isBlocked && ++seen.checks * this.#checkMs >= this.#blockedMs) {
       seen.isBlocked = true
       this.#onChange(thread, true)

@@ -80,6 +80,7 @@ export class SimulatedStores {
       postMessage: (call) => post(() => isRunning && answerCall(calls, call as CallMessage, send)),
       ref() {},
       unref() {},
+      idleMs: () => undefined,
       terminate() {
         isRunning = false
         post(() => onEnded({ reason: 'exited' }))
