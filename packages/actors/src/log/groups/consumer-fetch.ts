@@ -32,6 +32,7 @@ export class ConsumerFetch<Value> {
   async read(limits?: number | ConsumeWait): Promise<LogRecord<Value>[]> {
     const { wait, signal, ...given } = checkConsumeWait(limits)
     const wanted = readLimitsOf(given)
+    this.#calls.requireOwner()
     let isTaken = false
     const take = async () => {
       await this.#session.settle(wait)

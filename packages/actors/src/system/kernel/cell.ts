@@ -1,3 +1,4 @@
+import type { Scope } from '../../runtime/scope.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
 import type { Address } from './address.js'
 import type { ActorDefinition, End, Hooks } from './definition.js'
@@ -71,6 +72,10 @@ export class Extras {
   /** Set by `context.pause`. */
   isPaused = false
   abort: AbortController | undefined
+  /** What the incarnation has opened through `context.walrus`. */
+  scope: Scope | undefined
+  /** The last incarnation has ended, and the actor ends once its scope has closed. */
+  isReleasing = false
   roomWaiters: (() => void)[] | undefined
   /** The error that caused the pending restart. */
   restartError: Error | undefined

@@ -260,7 +260,7 @@ export class Lifecycle {
   }
 
   #finishRestart(cell: Cell): void {
-    this.#endIncarnation(cell, cell.extras?.restartError)
+    const closing = this.#endIncarnation(cell, cell.extras?.restartError)
     const stash = cell.extras?.stash
     if (stash !== undefined) {
       cell.extras!.stash = undefined
@@ -268,6 +268,8 @@ export class Lifecycle {
     }
     cell.restarts++
     cell.state = NEW
+    // The successor's consumers must not share their partitions with the old ones.
+    if (closing !== undefined) this.runHook(cell, () => closing, ignore)
   }
 
   #beginEnd(cell: Cell, end: End): void {
@@ -293,17 +295,29 @@ export class Lifecycle {
   #close(cell: Cell): void {
     cell.state = CLOSING
     const onStop = cell.behaviour?.onStop
-    if (onStop === undefined) this.#finish(cell)
+    if (onStop === undefined) this.#release(cell)
     else {
       this.runHook(
         cell,
         () => onStop.call(cell.behaviour!, cell.end!),
         (error) => {
           if (error !== undefined) this.fail(cell, error)
-          this.#finish(cell)
+          this.#release(cell)
         },
       )
     }
+  }
+
+  /** Ends the actor once what it has opened is closed. A kill does not wait for that. */
+  #release(cell: Cell): void {
+    const { extras, end } = cell
+    if (extras?.scope === undefined || end!.reason === 'killed') return this.#finish(cell)
+    extras.isReleasing = true
+    this.runHook(
+      cell,
+      () => this.#endIncarnation(cell, end!.error),
+      () => this.#finish(cell),
+    )
   }
 
   #finish(cell: Cell): void {
@@ -311,7 +325,7 @@ export class Lifecycle {
     const end = cell.end!
     cell.state = ENDED
     this.#abandon(cell, (method) => stoppedError(method, end.error))
-    this.#endIncarnation(cell, end.error)
+    void this.#endIncarnation(cell, end.error)
     this.#dropMailbox(cell)
     kernel.cells.remove(cell)
     if (cell.ref !== null) cell.ref.cell = null
@@ -334,12 +348,12 @@ export class Lifecycle {
     kernel.onEnded(cell)
   }
 
-  /** Releases everything that belongs to the current incarnation. */
-  #endIncarnation(cell: Cell, error: Error | undefined): void {
+  /** Releases everything that belongs to the current incarnation. Returns a promise if some of that takes time to close. */
+  #endIncarnation(cell: Cell, error: Error | undefined): Promise<unknown> | undefined {
     cell.behaviour = null
     cell.table = null
     const { extras } = cell
-    if (extras === null) return
+    if (extras === null) return undefined
     if (extras.abort !== undefined) {
       extras.abort.abort(
         error ??
@@ -363,6 +377,9 @@ export class Lifecycle {
     extras.isRefusing = false
     extras.beforeStop = undefined
     extras.restartError = undefined
+    const { scope } = extras
+    extras.scope = undefined
+    return scope?.end()
   }
 
   /** Rejects the asks in flight, and ignores their eventual results. */

@@ -1,0 +1,34 @@
+import { WalrusError } from '@walrus-log/core'
+import { withinDeadline } from './deadline.js'
+
+/** Closing takes a commit, so an outage or a stalled disk can delay it for long. The owner's successor then starts beside it. */
+const CLOSING_MS_MAX = 5000
+
+/** What one incarnation of an actor has opened, and must not outlive it. */
+export class Scope {
+  /** Set once the scope has ended. Calls that it cuts short reject with this. */
+  reason: WalrusError | undefined
+  readonly #owned = new Set<() => unknown>()
+
+  requireOpen(): void {
+    if (this.reason !== undefined) throw this.reason
+  }
+
+  /** `close` is called when the scope ends, unless the result has been called first. */
+  own(close: () => unknown): () => void {
+    this.#owned.add(close)
+    return () => void this.#owned.delete(close)
+  }
+
+  /** Closes everything. Returns undefined if nothing was open. Never rejects: what could not be committed is redelivered. */
+  end(): Promise<unknown> | undefined {
+    this.reason ??= new WalrusError(
+      'CLOSED',
+      "the actor that opened this has stopped or restarted; open topics and queues in each incarnation, with that incarnation's context.walrus",
+    )
+    if (this.#owned.size === 0) return undefined
+    const owned = [...this.#owned]
+    this.#owned.clear()
+    return withinDeadline(Promise.allSettled(owned.map((close) => close())), CLOSING_MS_MAX)
+  }
+}
