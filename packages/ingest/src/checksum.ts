@@ -74,4 +74,44 @@ export interface RecordChain {
   first: number
   records: number
   chain: number
+  /** Earlier values of `chain`; see `mark`. Only the records that this run has sent have them. */
+  marks?: Uint32Array
+}
+
+const MARKS_PER_LEVEL = 512
+const MARK_SPACING = 16
+/** Enough for 2^45 records. */
+const MARK_LEVELS = 10
+
+/**
+ * Stores the chain's current value, so that its end can be verified after retention has removed its beginning. Level `n` is a ring of the
+ * values after every 16^n-th record, so the memory is constant and recent records have the densest marks.
+ */
+export function mark(chain: RecordChain): void {
+  chain.marks ??= new Uint32Array(MARK_LEVELS * MARKS_PER_LEVEL)
+  for (let level = 0, count = chain.records; ; level++, count /= MARK_SPACING) {
+    chain.marks[level * MARKS_PER_LEVEL + (count % MARKS_PER_LEVEL)] = chain.chain
+    if (count % MARK_SPACING !== 0) return
+  }
+}
+
+/** A part of a chain that runs to its end. `start` is the chain's value before the part's first record. */
+export interface ChainTail extends RecordChain {
+  start: number
+}
+
+/**
+ * The part of a chain that can be verified if the records before `sequence` are gone: all of up to 511 remaining records, and about 97 % or
+ * more of a larger number. Undefined if there is no such part.
+ */
+export function tailOf({ marks, ...chain }: RecordChain, sequence: number): ChainTail | undefined {
+  const gone = sequence - chain.first
+  if (gone <= 0) return { ...chain, start: 0 }
+  if (gone >= chain.records || marks === undefined) return undefined
+  for (let level = 0, step = 1; ; level++, step *= MARK_SPACING) {
+    const count = Math.ceil(gone / step)
+    if (Math.floor(chain.records / step) - count >= MARKS_PER_LEVEL) continue
+    const start = marks[level * MARKS_PER_LEVEL + (count % MARKS_PER_LEVEL)]
+    return { ...chain, first: chain.first + count * step, records: chain.records - count * step, start }
+  }
 }

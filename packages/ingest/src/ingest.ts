@@ -427,7 +427,7 @@ class IngestRun {
     })
   }
 
-  /** Verifies the ingested records. Returns null if the verification was interrupted, or if a queue has trimmed them. */
+  /** Verifies the ingested records. Returns null if the verification was interrupted. */
   async #verify(flushed: FlushReply[]): Promise<VerifyResult | null> {
     const { topic, nextBefore } = this.#target
     const { signal, onProgress } = this.#hooks
@@ -435,16 +435,12 @@ class IngestRun {
     // If some records of earlier runs have been deleted, compare only this run's records.
     const whole = this.#resumption?.isWhole(partitions.map(({ first }) => first)) ? this.#resumption : undefined
     const offsets = whole?.offsets ?? nextBefore
-    const gone = partitions.find(({ partition, first }) => first > offsets[partition])
-    // A queue removes the records of finished jobs, and moves those of the others.
-    const isQueue = topic.config.owner === 'queue'
-    if (gone) return isQueue ? null : { problems: [trimmedText(gone)], seconds: 0, records: 0 }
     const startMs = nowMs()
     const { content, there } = this.#tally
     const contentSource = whole ? content : contentWithout(content, there)
     const { records: recordsTotal, bytes: bytesTotal } = contentSource
     try {
-      const problems = await verify({
+      const { problems, records } = await verify({
         handle: this.#walrus.handle(),
         topic,
         ranges: partitions.map(({ partition, next }) => ({ partition, from: offsets[partition], next })),
@@ -459,8 +455,7 @@ class IngestRun {
         },
         signal,
       })
-      if (isQueue && problems.length > 0 && (await topic.stats()).partitions[0].first > offsets[0]) return null
-      return { problems, seconds: (nowMs() - startMs) / 1000, records: recordsTotal }
+      return { problems, seconds: (nowMs() - startMs) / 1000, records }
     } catch (error) {
       if (signal?.aborted) return null
       // Report `FORBIDDEN` as a verification problem. Throwing would suggest that the records were not stored, inviting a second ingest.
@@ -476,10 +471,6 @@ export interface VerifyResult {
   seconds: number
   /** The number of records compared. */
   records: number
-}
-
-function trimmedText({ partition, first }: { partition: number; first: number }): string {
-  return `partition ${partition} now starts at offset ${first}: retention or a trim has deleted the earlier records, so they cannot be read back`
 }
 
 /** The time from sending the first record to the acknowledgement of the last one. */

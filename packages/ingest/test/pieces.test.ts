@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { chainNext, emptyContent, isSameContent, recordHash } from '#ingest/checksum.js'
+import { chainNext, emptyContent, isSameContent, mark, recordHash, tailOf } from '#ingest/checksum.js'
 import { Packer } from '#ingest/produce/packer.js'
 import { Tally } from '#ingest/report/tally.js'
 import { Sequencer } from '#ingest/thread/sequencer.js'
@@ -109,6 +109,31 @@ describe('verification', () => {
   it('finds no differences if the records match', () => {
     expect(found([reply])).toEqual([])
     expect(found([], [], emptyContent())).toEqual([])
+  })
+
+  it('compares only the remaining records of a trimmed partition', () => {
+    const tail = { ...chain, first: 1, records: 1 }
+    const trimmed = { content: emptyContent(), chains: [tail], trimmed: { partition: 0, tails: [tail] } }
+    expect(found([trimmed])).toEqual([])
+    expect(found([{ ...trimmed, chains: [{ ...tail, chain: 98 }] }])).toHaveLength(1)
+    expect(found([trimmed], [chain, { ...chain, partition: 1 }])).toHaveLength(1)
+  })
+
+  it('can start at almost any record of a chain', () => {
+    const sent = { ...chain, first: 10, records: 0, chain: 0 }
+    const values = [0]
+    while (sent.records < 200_000) {
+      sent.chain = chainNext(sent.chain, ++sent.records)
+      values.push(sent.chain)
+      mark(sent)
+    }
+    for (const remaining of [1, 511, 512, 513, 8191, 8192, 8200, 131_073, 199_999, 200_000]) {
+      const { first, records, start } = tailOf(sent, 200_010 - remaining)!
+      expect([first + records, start]).toEqual([200_010, values[first - 10]])
+      expect(records).toBeLessThanOrEqual(remaining)
+      expect(records).toBeGreaterThanOrEqual(remaining < 512 ? remaining : remaining * 0.96)
+    }
+    expect(tailOf(sent, 200_010)).toBeUndefined()
   })
 
   it.each([

@@ -97,8 +97,11 @@ export function outcomeLines(
 ): string[] {
   const lines: string[] = []
   const { rejected, rejects, verified, verifiedRecords, verifySeconds, verifyProblems } = summary
+  if (verified && verifiedRecords! < summary.records) {
+    lines.push('retention or a trim has removed records during the run, so they could not be read back')
+  }
   if (verified && verifiedRecords === 0) {
-    lines.push('no record was ingested, so there is nothing to verify')
+    if (summary.records === 0) lines.push('no record was ingested, so there is nothing to verify')
   } else if (verified) {
     const checked = summary.ordered
       ? 'count, checksum and order within each partition match the source'

@@ -1,6 +1,6 @@
 import type { Producer, RecordOptions, Topic } from '@walrus-log/actors'
 import { isWalrusError, RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
-import { chainNext, type RecordChain } from '../checksum.js'
+import { chainNext, mark, type RecordChain } from '../checksum.js'
 import type { Key } from '../parse/parsed-record.js'
 import type { FlushReply, KnownRecords, StreamPlace } from './messages.js'
 
@@ -106,7 +106,7 @@ export class RecordSender {
     }
     this.#firstSentMs ??= nowMs()
     if (!this.#send(stream, value, key, kept)) return 'full'
-    extendChain(stream, stream.ownChains, stream.sequenceNext++, hash)
+    mark(extendChain(stream, stream.ownChains, stream.sequenceNext++, hash))
     return 'sent'
   }
 
@@ -190,7 +190,12 @@ function sendExported(
 }
 
 /** Adds a record to the latest chain, or starts a new chain if its sequence is not the next one. */
-function extendChain({ producer, partition }: Stream, chains: RecordChain[], sequence: number, hash: number): void {
+function extendChain(
+  { producer, partition }: Stream,
+  chains: RecordChain[],
+  sequence: number,
+  hash: number,
+): RecordChain {
   let chain = chains.at(-1)
   if (chain === undefined || chain.first + chain.records !== sequence) {
     chain = { partition: partition.number, producerId: producer.id, first: sequence, records: 0, chain: 0 }
@@ -198,6 +203,7 @@ function extendChain({ producer, partition }: Stream, chains: RecordChain[], seq
   }
   chain.chain = chainNext(chain.chain, hash)
   chain.records++
+  return chain
 }
 
 /** Throws if a record exceeds the log's size limit, in which case no earlier run can have stored it. */

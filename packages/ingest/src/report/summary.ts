@@ -62,7 +62,7 @@ export interface IngestSummary {
   emptyLines: number
   /** Notices about how the files were read, such as the lines skipped above a CSV header. Each begins with the file's name. */
   notes: string[]
-  /** Whether all records were read back and match the input. */
+  /** Whether the records were read back and match the input. Records that retention or a trim has removed meanwhile are left out. */
   verified: boolean
   /** Whether each partition holds a file's records in the file's order. */
   ordered: boolean

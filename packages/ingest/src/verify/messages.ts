@@ -7,19 +7,15 @@ export interface VerifyRequest {
   partition: number
   from: number
   next: number
-  /** The producers to verify. Records that other producers wrote to the partition in the meantime are ignored. */
-  producers: VerifiedProducer[]
+  /** What was sent to the partition. Records that other producers wrote to it in the meantime are ignored. */
+  chains: RecordChain[]
   /** If true, timestamps, headers and tombstones are compared too. */
   isExport: boolean
-}
-
-/** A producer whose records are verified, with the ascending ranges of their sequences. */
-export interface VerifiedProducer {
-  producerId: number
-  ranges: { first: number; records: number }[]
 }
 
 export interface VerifyReply {
   content: ContentCheck
   chains: RecordChain[]
+  /** Set if retention or a trim has removed the start of the range. `tails` are the parts of the sent chains that were read instead. */
+  trimmed?: { partition: number; tails: RecordChain[] }
 }

@@ -1,31 +1,69 @@
 import type { Topic } from '@walrus-log/actors'
-import { addRecord, chainNext, emptyContent, exportedHash, type RecordChain, recordHash } from '../checksum.js'
+import { isWalrusError } from '@walrus-log/core'
+import {
+  addRecord,
+  type ChainTail,
+  chainNext,
+  emptyContent,
+  exportedHash,
+  type RecordChain,
+  recordHash,
+  tailOf,
+} from '../checksum.js'
 import { headerEntries } from '../export-parts.js'
 import type { Answer, StartedService } from '../thread/service.js'
-import type { VerifiedProducer, VerifyReply, VerifyRequest } from './messages.js'
+import type { VerifyReply, VerifyRequest } from './messages.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-/** Reads a partition and computes its checksums. */
+/** Reads a partition and computes its checksums. Starts again with what remains whenever retention or a trim overtakes it. */
 async function readBack(
   topic: Topic,
   recordsRead: BigUint64Array,
   request: VerifyRequest,
 ): Promise<Answer<VerifyReply>> {
-  const { partition, from, next, isExport } = request
+  for (let from = request.from; ; ) {
+    try {
+      const result = await readFrom(topic, recordsRead, request, from)
+      if (typeof result !== 'number') return { reply: result }
+      from = result
+    } catch (error) {
+      if (!isWalrusError(error) || error.code !== 'OFFSET_OUT_OF_RANGE' || !(error.first! > from)) throw error
+      from = error.first!
+    }
+  }
+}
+
+/** Returns the offset after a trimmed range, if it meets one. */
+async function readFrom(
+  topic: Topic,
+  recordsRead: BigUint64Array,
+  request: VerifyRequest,
+  from: number,
+): Promise<VerifyReply | number> {
+  const { partition, next, isExport } = request
+  const isTrimmed = from > request.from
   const content = emptyContent()
   const chains: RecordChain[] = []
-  const tracks = new Map(
-    request.producers.map(({ producerId, ranges }) => [producerId, new Track(partition, producerId, ranges, chains)]),
-  )
-  if (from === next) return { reply: { content, chains: [] } }
-  for await (const batch of topic.read({ from, partition })) {
+  const tracks = new Map<number, Track>()
+  for await (const batch of from < next ? topic.read({ from, partition }) : []) {
     if (batch.baseOffset >= next) break
-    // Skip gaps. Any missing records are detected later, when the counts are compared.
+    if (batch.gap === 'trimmed') return batch.to
+    // Skip other gaps. Any missing records are detected later, when the counts are compared.
     if (batch.gap !== undefined) continue
-    const track = tracks.get(batch.producerId)
-    if (!track) continue
-    let sequence = batch.sequenceFirst
+    // A trim may end in the middle of a batch.
+    let sequence = batch.baseOffset + batch.sequenceShift
+    let track = tracks.get(batch.producerId)
+    if (!track) {
+      const sent = request.chains.filter(({ producerId }) => producerId === batch.producerId)
+      const tails = sent.flatMap((chain) => tailOf(chain, isTrimmed ? sequence : 0) ?? [])
+      track = new Track(
+        tails.sort((left, right) => left.first - right.first),
+        chains,
+      )
+      tracks.set(batch.producerId, track)
+    }
+    if (track.tails.length === 0) continue
     for (const record of batch) {
       const chain = track.chainOf(sequence++)
       if (!chain) continue
@@ -42,41 +80,34 @@ async function readBack(
     }
     Atomics.add(recordsRead, 0, BigInt(batch.count))
   }
-  return { reply: { content, chains } }
+  if (!isTrimmed) return { content, chains }
+  return { content, chains, trimmed: { partition, tails: [...tracks.values()].flatMap(({ tails }) => tails) } }
 }
 
 /** Maps a producer's records to their chains. Records must arrive in sequence order. */
 class Track {
-  readonly #partition: number
-  readonly #producerId: number
-  readonly #ranges: VerifiedProducer['ranges']
+  /** The records to verify, in ascending order. */
+  readonly tails: readonly ChainTail[]
   readonly #chains: RecordChain[]
   #at = 0
   #chain: RecordChain | undefined
 
-  constructor(partition: number, producerId: number, ranges: VerifiedProducer['ranges'], chains: RecordChain[]) {
-    this.#partition = partition
-    this.#producerId = producerId
-    this.#ranges = ranges
+  constructor(tails: readonly ChainTail[], chains: RecordChain[]) {
+    this.tails = tails
     this.#chains = chains
   }
 
-  /** Returns undefined if the sequence is outside all ranges. */
+  /** Returns undefined if the sequence is outside all tails. */
   chainOf(sequence: number): RecordChain | undefined {
-    let range = this.#ranges[this.#at]
-    while (range !== undefined && sequence >= range.first + range.records) {
-      range = this.#ranges[++this.#at]
+    let tail = this.tails[this.#at]
+    while (tail !== undefined && sequence >= tail.first + tail.records) {
+      tail = this.tails[++this.#at]
       this.#chain = undefined
     }
-    if (range === undefined || sequence < range.first) return undefined
+    if (tail === undefined || sequence < tail.first) return undefined
     if (this.#chain === undefined) {
-      this.#chain = {
-        partition: this.#partition,
-        producerId: this.#producerId,
-        first: range.first,
-        records: 0,
-        chain: 0,
-      }
+      const { partition, producerId, first, start } = tail
+      this.#chain = { partition, producerId, first, records: 0, chain: start }
       this.#chains.push(this.#chain)
     }
     return this.#chain

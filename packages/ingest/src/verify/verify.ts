@@ -5,7 +5,7 @@ import { addContent, type ContentCheck, emptyContent, isSameContent, type Record
 import { SameThread } from '../thread/same-thread.js'
 import type { ServiceRunner } from '../thread/service.js'
 import { Thread } from '../thread/thread.js'
-import type { VerifiedProducer, VerifyReply, VerifyRequest } from './messages.js'
+import type { VerifyReply, VerifyRequest } from './messages.js'
 import { startReadingBack } from './read-back.js'
 
 /** The interval between calls of `onProgress`. */
@@ -29,10 +29,10 @@ export interface VerifyIngestOptions {
 }
 
 /**
- * Reads back a run's partitions in parallel, and compares them with the source and with what the producers sent. Returns the differences.
- * Rejects with the signal's reason if it is aborted.
+ * Reads back a run's partitions in parallel, and compares them with the source and with what the producers sent. Returns the differences,
+ * and the number of records compared. Rejects with the signal's reason if it is aborted.
  */
-export async function verify(options: VerifyIngestOptions): Promise<string[]> {
+export async function verify(options: VerifyIngestOptions): Promise<{ problems: string[]; records: number }> {
   const { handle, topic, ranges, signal } = options
   signal?.throwIfAborted()
   const tasks = ranges.filter(({ from, next }) => next > from)
@@ -64,7 +64,8 @@ export async function verify(options: VerifyIngestOptions): Promise<string[]> {
     const replies = await Promise.race([readAll(threads, tasks, onStarted, options), aborted])
     reportProgress()
     await Promise.all(threads.map((thread) => thread.end()))
-    return differences(options, replies)
+    const compared = expectedChains(options.chainsSent, replies).reduce((sum, chain) => sum + chain.records, 0)
+    return { problems: differences(options, replies), records: compared }
   } finally {
     clearInterval(timer)
     signal?.removeEventListener('abort', stop)
@@ -88,20 +89,19 @@ async function readAll(
       onStarted()
       for (let range = waiting.shift(); range; range = waiting.shift()) {
         const chains = chainsSent.filter(({ partition }) => partition === range.partition)
-        replies.push(await thread.call({ ...range, producers: producersOf(chains), isExport }))
+        replies.push(await thread.call({ ...range, chains, isExport }))
       }
     }),
   )
   return replies
 }
 
-function producersOf(chains: readonly RecordChain[]): VerifiedProducer[] {
-  const producers = new Map<number, VerifiedProducer>()
-  for (const { producerId, first, records } of [...chains].sort((left, right) => left.first - right.first)) {
-    if (!producers.has(producerId)) producers.set(producerId, { producerId, ranges: [] })
-    producers.get(producerId)!.ranges.push({ first, records })
-  }
-  return [...producers.values()]
+/** The sent chains, without the records that retention or a trim has removed. */
+function expectedChains(sent: readonly RecordChain[], replies: readonly VerifyReply[]): RecordChain[] {
+  const trimmed = new Map(
+    replies.flatMap(({ trimmed }) => (trimmed ? [[trimmed.partition, trimmed.tails] as const] : [])),
+  )
+  return [...sent.filter(({ partition }) => !trimmed.has(partition)), ...[...trimmed.values()].flat()]
 }
 
 /** Describes each mismatch between the log and what was sent. */
@@ -112,14 +112,16 @@ export function differences(
   const found: string[] = []
   const contentRead = emptyContent()
   for (const { content } of replies) addContent(contentRead, content)
-  if (contentRead.records !== contentSource.records) {
+  // The source's checksum covers all records. If some are gone, only the chains can be compared.
+  const isWhole = replies.every(({ trimmed }) => trimmed === undefined)
+  if (isWhole && contentRead.records !== contentSource.records) {
     found.push(`${contentSource.records} records were read from the source, ${contentRead.records} are in the log`)
-  } else if (!isSameContent(contentRead, contentSource)) {
+  } else if (isWhole && !isSameContent(contentRead, contentSource)) {
     found.push('the records in the log do not match the source: their checksums differ')
   }
   const nameOf = ({ partition, producerId, first }: RecordChain) => `${partition}/${producerId}/${first}`
   const chainsRead = new Map(replies.flatMap(({ chains }) => chains.map((chain) => [nameOf(chain), chain] as const)))
-  for (const sent of chainsSent) {
+  for (const sent of expectedChains(chainsSent, replies)) {
     const read = chainsRead.get(nameOf(sent))
     chainsRead.delete(nameOf(sent))
     const where = `partition ${sent.partition}, producer ${sent.producerId}`
