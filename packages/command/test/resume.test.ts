@@ -134,7 +134,7 @@ describe('an ingest that resumes', () => {
     expect(await valuesOf(dir, 't')).toHaveLength(9010 * 2 + 3000)
   })
 
-  it('counts rejected records consistently across runs and files', async () => {
+  it('reports each rejected record once, with its line in the file', async () => {
     const bad = (count: number) =>
       Array.from({ length: count }, (_, n) => (n % 100 === 5 ? 'bad\n' : `{"n":${n}}\n`)).join('')
     const { dir, file } = setUp({ 'a.ndjson': bad(40_000), 'b.ndjson': bad(20_000) })
@@ -142,9 +142,9 @@ describe('an ingest that resumes', () => {
     const first = await run()
     fs.appendFileSync(file('b.ndjson'), bad(1000))
     const second = await run()
-    expect([first.rejected, second.rejected]).toEqual([600, 610])
+    expect([first.rejected, second.rejected]).toEqual([600, 10])
     expect(second).toMatchObject({ records: 990, resumed: 59_400, verified: true })
-    expect(second.rejects).toEqual(first.rejects)
+    expect(second.rejects.map(({ line }) => line)).toEqual(range(10).map((n) => 20_006 + n * 100))
   })
 
   it.each([
@@ -159,8 +159,11 @@ describe('an ingest that resumes', () => {
           .map((n) => String(from + n).padEnd(60))
           .join('\n')
       const { dir, file } = setUp({ a: `${head}${text(0, 6000)}` })
-      const run = () =>
-        ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
+      const run = () => {
+        // The last line of a file that was written just now would wait.
+        fs.utimesSync(file('a'), 0, 0)
+        return ingest({ files: [file('a')], topic: 't', format, dir, resume: true, durability: 'os', partitions: 3 })
+      }
       expect(await run()).toMatchObject({ records: 6000, resumed: 0, verified: true })
       fs.appendFileSync(file('a'), `\n${text(6000, 12_000)}`)
       expect(await run()).toMatchObject({ records: 6000, resumed: 6000, verified: true })
@@ -217,7 +220,7 @@ describe('an ingest that resumes', () => {
   })
 
   it('rejects changed files, changed options and standard input, and writes nothing', async () => {
-    const { dir, file } = setUp({ 'a.ndjson': lines(100), 'b.ndjson': lines(100), 'c.ndjson': '1\n2' })
+    const { dir, file } = setUp({ 'a.ndjson': lines(100), 'b.ndjson': lines(100), 'c.csv': 'n\n1\n2' })
     const both = [file('a.ndjson'), file('b.ndjson')]
     const run = (files: string[], options: IngestOptions = {}) =>
       ingest({ files, topic: 't', dir, durability: 'os', partitions: 1, verify: false, ...options })
@@ -227,8 +230,8 @@ describe('an ingest that resumes', () => {
       expect(error.message).toContain(what)
     }
     await run(both)
-    await run([file('c.ndjson')])
-    expect(await run([...both, file('c.ndjson')], { resume: true })).toMatchObject({ records: 0, resumed: 202 })
+    await run([file('c.csv')])
+    expect(await run([...both, file('c.csv')], { resume: true })).toMatchObject({ records: 0, resumed: 202 })
     await refused('key', both, { key: 'key' })
     await refused('format', both, { format: 'json' })
     fs.writeFileSync(file('a.ndjson'), lines(99))
@@ -237,8 +240,8 @@ describe('an ingest that resumes', () => {
     fs.writeFileSync(file('b.ndjson'), lines(200, 1))
     await refused('b.ndjson is no longer the file')
     fs.writeFileSync(file('b.ndjson'), lines(100))
-    fs.appendFileSync(file('c.ndjson'), '3\n')
-    await refused('that line has grown since', [file('c.ndjson')])
+    fs.appendFileSync(file('c.csv'), '3\n')
+    await refused('that line has grown since', [file('c.csv')])
     expect(await run(both, { resume: true })).toMatchObject({ records: 0, resumed: 200 })
     const journal = path.join(dir, 'default/t/ingest.json')
     fs.writeFileSync(journal, fs.readFileSync(journal, 'utf8').replace('"streams":', '"streams": 1'))

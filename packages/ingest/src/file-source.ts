@@ -3,17 +3,19 @@ import { gunzip, isGzipDamage } from './gzip.js'
 import { PeekingSource } from './peeking-source.js'
 
 /**
- * Reads the first `sizeBytes` of a file. Data appended later is left for the next run. The size is stored for resuming before the file is
+ * Reads a file from `position` up to `sizeBytes`. Data appended later is left for the next run. The size is stored for resuming before the file is
  * read, so this run must stop exactly there.
  */
 export class FileSource extends PeekingSource {
   readonly #handle: FileHandle
+  #position: number
   #leftBytes: number
 
-  constructor(handle: FileHandle, sizeBytes: number) {
+  constructor(handle: FileHandle, position: number, sizeBytes: number) {
     super()
     this.#handle = handle
-    this.#leftBytes = sizeBytes
+    this.#position = position
+    this.#leftBytes = sizeBytes - position
   }
 
   override get missingBytes(): number {
@@ -23,7 +25,8 @@ export class FileSource extends PeekingSource {
   protected override async readMore(space: Uint8Array): Promise<number> {
     const length = Math.min(space.length, this.#leftBytes)
     if (length === 0) return 0
-    const { bytesRead } = await this.#handle.read(space, 0, length, null)
+    const { bytesRead } = await this.#handle.read(space, 0, length, this.#position)
+    this.#position += bytesRead
     this.#leftBytes -= bytesRead
     return bytesRead
   }
@@ -33,18 +36,20 @@ export class FileSource extends PeekingSource {
   }
 }
 
-/** Reads the first `sizeBytes` of a gzip file's content. Like `FileSource` it fills each buffer, so that both produce the same chunks. */
+/** Reads a gzip file's content from `position` up to `sizeBytes`. Like `FileSource` it fills each buffer, so that both produce the same chunks. */
 export class GzipSource extends PeekingSource {
   readonly #handle: FileHandle
   readonly #pieces: AsyncGenerator<Buffer>
   #piece: Buffer = Buffer.alloc(0)
+  #skippedBytes: number
   #leftBytes: number
 
-  constructor(handle: FileHandle, gzipBytes: number, sizeBytes: number) {
+  constructor(handle: FileHandle, gzipBytes: number, position: number, sizeBytes: number) {
     super()
     this.#handle = handle
     this.#pieces = gunzip(handle, gzipBytes)
-    this.#leftBytes = sizeBytes
+    this.#skippedBytes = position
+    this.#leftBytes = sizeBytes - position
   }
 
   override get missingBytes(): number {
@@ -66,8 +71,10 @@ export class GzipSource extends PeekingSource {
   async #maybeNextPiece(): Promise<boolean> {
     try {
       const { value, done } = await this.#pieces.next()
-      if (!done) this.#piece = value
-      return !done
+      if (done) return false
+      this.#piece = value.subarray(this.#skippedBytes)
+      this.#skippedBytes -= value.length - this.#piece.length
+      return true
     } catch (error) {
       // The file was intact when it was checked, so it must have changed since. The rest is reported as missing.
       if (isGzipDamage(error)) return false

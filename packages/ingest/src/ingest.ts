@@ -13,14 +13,10 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { contentWithout } from './checksum.js'
-import { detectLayout } from './detect/detect.js'
-import { checkNonAscii } from './detect/encoding.js'
-import type { Hints } from './detect/hints.js'
 import { commonCodec, feed, type OpenInput } from './feed/feeder.js'
-import { wholeLinesBytes } from './feed/last-line.js'
-import { type Format, nameUnpacked } from './format.js'
-import { findInputs, flightsInput, type Input, unpacked } from './input.js'
-import type { Layout } from './layout.js'
+import { formatOfName, nameUnpacked } from './format.js'
+import { findInputs, flightsInput, withoutAliases } from './input.js'
+import { openInput } from './open-input.js'
 import { openOrJoin } from './open-or-join.js'
 import {
   type CREDENTIALS,
@@ -36,12 +32,12 @@ import { nowMs } from './produce/record-sender.js'
 import type { IngestHooks } from './report/progress.js'
 import { buildSummary, type IngestSummary, type SummaryParts, statsSince } from './report/summary.js'
 import { Tally } from './report/tally.js'
+import type { Open } from './resume/as-before.js'
 import { countOf, type SequenceRanges } from './resume/ingested-files.js'
 import { type Notes, notesInCluster, notesInDirectory } from './resume/notes.js'
 import { isPacked, type PackedLog, packedLogOf } from './resume/packed-log.js'
 import { Resumption, streamName } from './resume/resumption.js'
 import { inOrderOfTime, logOf } from './rotation.js'
-import { openSource } from './source.js'
 import { verify } from './verify/verify.js'
 
 /** With 0 producers, all work is done on this thread. */
@@ -76,15 +72,17 @@ export async function ingest(options: IngestOptions, hooks: IngestHooks, connect
   const filled = fillOptions(options)
   const isDefault = filled.files.length === 0
   const named = isDefault ? [flightsInput()] : await findInputs(filled.files, filled.encoding)
-  const found = filled.resume ? inOrderOfTime(named) : named
+  const distinct = await withoutAliases(named, filled.resume)
+  const found = filled.resume ? inOrderOfTime(distinct) : distinct
   const topicName = filled.topic ?? (isDefault ? 'flights' : topicOf(filled.files[0]))
+  const settings = { ...filled, topic: topicName, defersRefusal: filled.resume && mayExist(filled) }
   const files: (OpenInput | PackedLog)[] = []
   try {
     for (const input of found) {
       // Never skip all files, because at least one is needed to determine the codec.
       const maySkip = filled.resume && (input !== found.at(-1) || !files.every(isPacked))
       const packed = maySkip ? await packedLogOf(input) : undefined
-      files.push(packed ?? (await openInput(input, topicName, filled, hooks.signal)))
+      files.push(packed ?? (await openInput(input, settings, hooks.signal)))
     }
     hooks.signal?.throwIfAborted()
     return await ingestInputs(files, topicName, filled, hooks, connect)
@@ -92,6 +90,10 @@ export async function ingest(options: IngestOptions, hooks: IngestHooks, connect
     for (const file of files) if (!isPacked(file)) await file.source?.close()
   }
 }
+
+/** False if the run would create the log. */
+const mayExist = ({ walrus, cluster, store, dir }: FilledIngestOptions): boolean =>
+  (walrus ?? cluster ?? store) !== undefined || dir.includes('://') || existsSync(dir)
 
 async function ingestInputs(
   files: readonly (OpenInput | PackedLog)[],
@@ -142,19 +144,54 @@ async function ingestInputs(
       notes = notesInDirectory(directory)
     }
     const { key, resume: isResume } = options
-    const open = (input: Input, format?: Format) =>
-      openInput(input, name, { ...options, format: options.format ?? format }, hooks.signal)
+    const open: Open = (input, before) =>
+      openInput(
+        input,
+        { ...options, topic: name, format: options.format ?? before?.format, quote: options.quote ?? before?.quote },
+        hooks.signal,
+      )
     const resumption = notes && (await Resumption.open({ notes, inputs: files, key, isResume, open }))
     const read = resumption?.inputs ?? inputs
-    const target = await openTarget(walrus, name, options, codecOfAll(read, options), read)
     const place = options.walrus && (isCluster ? walrus.directory : dirname(walrus.directory))
     const runOptions = { ...options, dir: place ?? dir, producers: producersFor(read), isCluster }
+    // A log that has no line yet says nothing about its format.
+    const telling = isResume ? read.filter((input) => showsFormat(input, options)) : read
+    const existing = telling.length > 0 ? undefined : (await walrus.topics()).find((topic) => topic.name === name)
+    if (telling.length === 0 && existing === undefined) return summaryWithoutTopic(name, read, runOptions)
+    const target = await openTarget(walrus, name, options, existing?.codec ?? codecOfAll(telling, options), read)
     return await new IngestRun(walrus, target, read, runOptions, hooks, resumption).run()
   } finally {
     if (inUse !== undefined) topicsInUse.delete(inUse)
     lock?.release()
     await (options.walrus ? notes?.close?.() : walrus.close())
   }
+}
+
+function showsFormat({ path, sizeBytes, holeBytes = 0 }: OpenInput, { format }: FilledIngestOptions): boolean {
+  return sizeBytes! > holeBytes || (format ?? formatOfName(logOf(path!))) !== undefined
+}
+
+const notesOf = (inputs: readonly OpenInput[]): string[] =>
+  inputs.flatMap(({ name, layout }) => layout.notes.map((note) => `${name}: ${note}`))
+
+const NO_STATS: SummaryParts['stats'] = { writers: [], syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
+
+/** The result of a run that has no record, and does not create its topic because the codec is unknown. */
+function summaryWithoutTopic(name: string, inputs: readonly OpenInput[], options: RunOptions): IngestSummary {
+  return buildSummary({
+    options,
+    files: inputs.map((input) => input.name),
+    notes: notesOf(inputs),
+    config: { name, partitions: 0, durability: options.durability ?? 'disk' },
+    appendedTo: 0,
+    tally: new Tally(() => {}),
+    stats: structuredClone(NO_STATS),
+    seconds: 0,
+    isCluster: options.isCluster,
+    isOrdered: true,
+    verifyResult: options.verify ? { problems: [], seconds: 0, records: 0 } : null,
+    isInterrupted: false,
+  })
 }
 
 /** Keeps the other processes of a shared log from ingesting files into the topic. Returns undefined if one of them does. */
@@ -202,56 +239,6 @@ async function nameOfTopic(
   if (log === undefined) return name
   const names = new Set((await walrus.topics()).map((existing) => existing.name))
   return !names.has(name) && names.has(topicOf(log)) ? topicOf(log) : name
-}
-
-/** How many bytes of an input are read to detect its layout. More are read if the header is longer. */
-const HEAD_BYTES = 256 * 1024
-const HEAD_BYTES_MAX = 64 * 1024 * 1024
-
-/** Opens an input and detects its layout. */
-async function openInput(
-  named: Input,
-  topic: string,
-  options: FilledIngestOptions,
-  signal: AbortSignal | undefined,
-): Promise<OpenInput> {
-  const input = await unpacked(named, signal)
-  const { name, path, sizeBytes, gzipBytes } = input
-  const hints: Hints = { ...options, name, path: path ?? undefined, topic }
-  const isFile = path !== null && sizeBytes !== null
-  // Check the encoding first, because later error messages quote the text.
-  if (isFile && input.encoding === undefined) await checkNonAscii(input)
-  const source = await openSource(input, signal)
-  let layout: Layout | undefined
-  try {
-    for (let bytesMax = HEAD_BYTES; !layout; ) {
-      const { bytes, isEnd } = await source.peek(bytesMax)
-      const isLast = isEnd || bytes.length >= HEAD_BYTES
-      // A pipe may stall for a long time, so try with the bytes so far. For a file, wait for the full head.
-      if (isLast || !isFile) layout = await detectLayout({ bytes, isEnd, isLast }, hints)
-      if (bytes.length === bytesMax) bytesMax *= 2
-      if (bytesMax > HEAD_BYTES_MAX)
-        throw invalid('files', `${name} has no complete header in its first ${bytes.length} bytes; nothing was written`)
-    }
-  } catch (error) {
-    await source.close()
-    throw error
-  }
-  if (!isFile) return { ...input, layout, fileBytes: sizeBytes, source }
-  await source.close()
-  // A compressed file is complete, whatever its last line looks like.
-  if (gzipBytes !== undefined) {
-    return { ...input, layout: { ...layout, text: `gzip, ${layout.text}` }, fileBytes: sizeBytes, source: undefined }
-  }
-  // `wholeLinesBytes` searches for the newline byte, so it needs UTF-8 with line feeds.
-  const hasNewlines = input.encoding === undefined && !layout.isOldMac
-  const format = layout.format === 'export' && !layout.table && !layout.isReformatted ? 'ndjson' : layout.format
-  const wholeBytes = hasNewlines ? await wholeLinesBytes(path, sizeBytes, format) : sizeBytes
-  if (wholeBytes < sizeBytes) {
-    const note = 'the last line is not terminated yet, and is left to the next run with --resume'
-    layout = { ...layout, notes: [...layout.notes, note] }
-  }
-  return { ...input, sizeBytes: wholeBytes, layout, fileBytes: sizeBytes, source: undefined }
 }
 
 async function openTarget(
@@ -334,7 +321,7 @@ class IngestRun {
     return buildSummary({
       options: this.#options,
       files: this.#inputs.map(({ name }) => name),
-      notes: this.#inputs.flatMap(({ name, layout }) => layout.notes.map((note) => `${name}: ${note}`)),
+      notes: notesOf(this.#inputs),
       config: this.#target.topic.config,
       appendedTo: this.#target.appendedTo,
       tally: this.#tally,
@@ -353,7 +340,7 @@ class IngestRun {
     } catch (error) {
       // The counters are available only on the thread that opened the log.
       if (!isWalrusError(error) || error.field !== 'thread') throw error
-      return { writers: [], syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
+      return structuredClone(NO_STATS)
     }
   }
 
@@ -403,11 +390,19 @@ class IngestRun {
       this.#reportPlan(there)
       const places = this.#inputs.map((_, index) => ({ streams: partitions, streamFirst: index % partitions }))
       await pool.begin(this.#resumption?.places ?? places, there)
-      const crcs = await feed(this.#inputs, pool, signal)
+      // A strict run stops at any reject, however old.
+      const crcs = await feed(this.#inputs, pool, signal, strict ? [] : this.#resumption?.reportedBytes)
       await pool.idle()
       const flushed = await pool.flush()
+      const { readBytes } = this.#tally
+      // A strict run may stop in a file that has already been read to its end.
+      const isStored = (index: number): boolean => !pool.isStopped || index < readBytes.length - 1
       await this.#resumption?.end(
-        this.#inputs.map((_, index) => ({ added: pool.added[index] ?? [], crc: crcs[index] })),
+        this.#inputs.map((_, index) => ({
+          added: pool.added[index] ?? [],
+          crc: isStored(index) ? crcs[index] : undefined,
+          readBytes: readBytes[index],
+        })),
       )
       await pool.end()
       return flushed

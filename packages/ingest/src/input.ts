@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs'
-import { open, stat } from 'node:fs/promises'
+import { lstat, open, stat } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { WalrusError } from '@walrus-log/core'
@@ -19,7 +19,22 @@ export interface Input {
   inode: number | undefined
   /** The text encoding. If undefined, the input must look like UTF-8. */
   encoding: string | undefined
+  /** The number of NUL bytes at the start, which are not read. `copytruncate` leaves them if the writer keeps its position. */
+  holeBytes?: number | undefined
+  /** In ascending order. */
+  seams?: readonly Seam[] | undefined
+  /** Other names of the same file that the run was given. */
+  aliases?: readonly string[] | undefined
 }
+
+/** A place where an earlier run ingested an unterminated line that has grown since. Reading `bytes` there ends that line, and repeats it. */
+export interface Seam {
+  position: number
+  bytes: Uint8Array
+}
+
+/** The canonical name of an input's encoding. */
+export const encodingOf = ({ encoding }: Pick<Input, 'encoding'>): string => new TextDecoder(encoding).encoding
 
 export const STANDARD_INPUT = '-'
 
@@ -35,6 +50,44 @@ export async function findInputs(files: readonly string[], encoding: string | un
     inputs.push({ name: file, path: file, ...(await checkFile(file)), encoding })
   }
   return inputs
+}
+
+/**
+ * Keeps one input for each file that has several names, and prefers its own name to a symbolic link. Without `isResume`, a name that is
+ * given twice is read twice.
+ */
+export async function withoutAliases(inputs: readonly Input[], isResume: boolean): Promise<Input[]> {
+  const sharing = new Map<number, Input[]>()
+  for (const input of inputs) if (input.inode) sharing.set(input.inode, [...(sharing.get(input.inode) ?? []), input])
+  const kept: Input[] = []
+  for (const input of inputs) {
+    const names = await namesOf(input, sharing.get(input.inode ?? 0) ?? [])
+    const [own = input] = names
+    const aliases = names.map(({ name }) => name).filter((name) => name !== own.name)
+    if (isResume ? input === own : input.name === own.name) kept.push({ ...input, aliases })
+  }
+  return kept
+}
+
+/** The candidates that are the same file as `input`, with symbolic links last. */
+async function namesOf(input: Input, candidates: readonly Input[]): Promise<Input[]> {
+  if (candidates.length < 2) return []
+  // Equal inodes may be on different devices, or may have been rounded.
+  const idOf = async ({ path }: Input): Promise<string> => {
+    const { dev, ino } = await stat(path!, { bigint: true })
+    return `${dev}/${ino}`
+  }
+  const [files, links]: Input[][] = [[], []]
+  try {
+    for (const other of candidates) {
+      if ((await idOf(other)) !== (await idOf(input))) continue
+      const names = (await lstat(other.path!)).isSymbolicLink() ? links : files
+      names.push(other)
+    }
+  } catch {
+    throw refused(`${input.name} was renamed while it was being opened: run this again`)
+  }
+  return [...files, ...links]
 }
 
 /** The size is null for pipes and other special files. */

@@ -82,7 +82,7 @@ export type IngestOptions = {
   key?: string | undefined
   /** Stop at the first rejected record. All records before it are written, and none after it. Default: false. */
   strict?: boolean | undefined
-  /** Continue from the point where an earlier run over the same files finished or was killed. Default: false. */
+  /** Continue from the point where an earlier run over the same files finished or was killed. An unterminated last line may wait for a later run; see docs/reference/ingest.md. Default: false. */
   resume?: boolean | undefined
   /** Read the records back and compare them with the input. Default: true. */
   verify?: boolean | undefined

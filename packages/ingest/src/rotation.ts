@@ -1,17 +1,26 @@
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, extname, join } from 'node:path'
 
 /** Matches log names such as `app.log`, `syslog` and `access_log`, and rotated ones such as `app.log-20240131` and `app.log.2.gz`. */
 const LOG = /^(.*log)(?:[.-](\d[\d.-]*))?(\.gz)?$/i
 
-/** The path of a log file before rotation. Undefined if the file is not a log. */
-export function logOf(path: string): string | undefined {
-  const name = LOG.exec(basename(path))?.[1]
-  return name === undefined ? undefined : join(dirname(path), name)
-}
+/** Matches any other name. A suffix is a dot and a number, or a date, so that `part-1` and `part.001` are not taken for rotated files. */
+const OTHER = /^(.+?)(?:(?:\.(?=(?:0|[1-9]\d{0,4})(?:\.gz)?$)|[.-](?=[1-9]\d{3}[.-]?\d\d))(\d[\d.-]*?))?(\.gz)?$/is
+
+const partsOfName = (path: string): (string | undefined)[] =>
+  LOG.exec(basename(path)) ?? OTHER.exec(basename(path)) ?? []
+
+/** Whether the name alone says that the file is a log. */
+export const hasLogName = (path: string): boolean => LOG.test(basename(path))
+
+/** The path that a file had before rotation. */
+export const logOf = (path: string): string => join(dirname(path), partsOfName(path)[1] ?? '')
+
+export const isSameLog = (file: { path: string }, other: { path: string }): boolean =>
+  logOf(file.path) === logOf(other.path)
 
 /** A sort key for a log's files: dated files by date, numbered files by descending number, and the file without a suffix last. */
 function timeOf(path: string): number {
-  const [, , suffix, gz] = LOG.exec(basename(path)) ?? []
+  const [, , suffix, gz] = partsOfName(path)
   if (suffix === undefined) return gz === undefined ? Number.POSITIVE_INFINITY : Number.MAX_VALUE
   const digits = suffix.replace(/\D/g, '')
   return digits.length >= DIGITS_OF_DATE ? Number(digits) : -Number(digits)
@@ -30,6 +39,10 @@ export function inOrderOfTime<File extends { path: string | null }>(files: reado
     return logs.get(log)!
   }
   for (const file of files) partsOf(file).push(file)
-  for (const parts of logs.values()) parts.sort((left, right) => (timeOf(left.path!) < timeOf(right.path!) ? -1 : 1))
+  for (const [log, parts] of logs) {
+    // Without the current file, names such as `dump.1` and `dump.2` are more likely the parts of one file.
+    const isRotated = hasLogName(log) || extname(log) !== '' || parts.some(({ path }) => join(path!) === log)
+    if (isRotated) parts.sort((left, right) => (timeOf(left.path!) < timeOf(right.path!) ? -1 : 1))
+  }
   return files.map((file) => partsOf(file).shift() ?? file)
 }

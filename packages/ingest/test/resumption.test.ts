@@ -126,4 +126,17 @@ it('rotated files are ordered oldest first, and other files keep their given ord
     'app.log',
     'x/app.log',
   ])
+  for (const log of ['app.jsonl', 'nohup.out', 'messages', 'app-2.out']) {
+    const numbered = [log, `${log}.1`, `${log}.2.gz`, `${log}.10.gz`]
+    expect(inOrder(...numbered)).toEqual(numbered.toReversed())
+    const dated = [`${log}-20240101.gz`, `${log}.2024-01-02`]
+    expect(inOrder(log, ...dated)).toEqual([...dated, log])
+  }
+  for (const parts of [
+    ['dump.1', 'dump.2'],
+    ['a.csv.001', 'a.csv.002'],
+    ['a.csv-1', 'a.csv-2'],
+  ]) {
+    expect(inOrder(...parts)).toEqual(parts)
+  }
 })

@@ -100,7 +100,7 @@ function formatOf(head: InputHead, hints: Hints): Format | undefined {
 
 function likelyFormat(head: InputHead, { path = '', columns, resume }: Hints): Format | undefined {
   // When resuming, a rotated log keeps the format that its original name implied.
-  const named = formatOfName((resume && logOf(path)) || path)
+  const named = formatOfName(resume ? logOf(path) : path)
   if (columns !== undefined) return 'csv'
   if (named !== undefined && named !== 'ndjson') return named
   const isByName = named === 'ndjson' ? beginsWithValue(head.bytes, head.isLast) : false

@@ -3,6 +3,7 @@
 import { isAscii, isUtf8 } from 'node:buffer'
 import { fileTypeFromBuffer } from 'file-type'
 import { countNewlines } from '../boundaries/boundaries.js'
+import { formatOfName } from '../format.js'
 import type { Input } from '../input.js'
 import { invalid } from '../options.js'
 import type { InputSource } from '../peeking-source.js'
@@ -27,7 +28,7 @@ export async function problemOf({ bytes, isEnd }: InputHead, hints: Hints): Prom
   if (hints.encoding !== undefined) return undefined
   const letters = new Letters()
   letters.add(isEnd ? bytes : wholeCharacters(bytes))
-  return letters.problem
+  return letters.problemFor(hints)
 }
 
 /** A multi-byte UTF-8 character. Some byte pairs in other encodings match too. */
@@ -36,11 +37,18 @@ const CHARACTER = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][
 /** This many characters are enough to determine the encoding. */
 const LETTERS_ENOUGH = 200
 
+/** This many lines with stray bytes are bad records, rather than a sign of another encoding. */
+const BAD_LINES_MAX = 10
+
+/** A line from its first stray byte. A long line, such as a whole JSON document, matches once for each kilobyte. */
+const BAD_LINE = /[\x80-\xff][^\r\n]{0,1000}/g
+
 /** Counts a text's non-ASCII content: valid UTF-8 characters, and stray bytes. */
 class Letters {
   #characters = 0
   #strayBytes = 0
   #strayLine = 0
+  #badLines = 0
   #lines = 0
 
   get areEnough(): boolean {
@@ -48,8 +56,13 @@ class Letters {
   }
 
   /** Why the text is not UTF-8, if it is not. A few stray bytes are tolerated, because they affect only the records that contain them. */
-  get problem(): string | undefined {
+  problemFor({ resume, format, columns, path = '' }: Hints): string | undefined {
     if (this.#strayBytes * 2 <= this.#characters) return undefined
+    // A table or document that is loaded once comes from one program, so even one stray byte shows its encoding.
+    const isDocument = columns !== undefined || ['csv', 'json'].includes(format ?? formatOfName(path) ?? '')
+    // A file that is resumed may have only just begun.
+    const isRare = resume || (!isDocument && this.#badLines * BAD_LINES_MAX <= this.#lines)
+    if (this.#badLines <= BAD_LINES_MAX && isRare) return undefined
     return `is not UTF-8 (line ${this.#strayLine}): name its encoding, as in --encoding windows-1252 (or gbk, shift_jis …)`
   }
 
@@ -62,6 +75,7 @@ class Letters {
         const at = rest.search(/[\x80-\xff]/)
         if (this.#strayBytes === 0 && at !== -1) this.#strayLine = this.#lines + countNewlines(bytes, 0, at) + 1
         this.#strayBytes += rest.match(/[\x80-\xff]/g)?.length ?? 0
+        this.#badLines += rest.match(BAD_LINE)?.length ?? 0
       }
     }
     this.#lines += countNewlines(bytes, 0, bytes.length)
@@ -73,11 +87,11 @@ const SEARCHED_BYTES_MAX = 16 * 1024 * 1024
 const SEARCHED_BYTES = 512 * 1024
 
 /** Throws `INVALID_ARGUMENT` if a file's non-ASCII characters, which may come long after its head, are not UTF-8. */
-export async function checkNonAscii(input: Input): Promise<void> {
+export async function checkNonAscii(input: Input, hints: Hints): Promise<void> {
   const source = await openSource(input, undefined)
   try {
-    const letters = await lettersOf(source)
-    if (letters?.problem !== undefined) throw invalid('files', `${input.name} ${letters.problem}; nothing was written`)
+    const problem = (await lettersOf(source))?.problemFor(hints)
+    if (problem !== undefined) throw invalid('files', `${input.name} ${problem}; nothing was written`)
   } finally {
     await source.close()
   }

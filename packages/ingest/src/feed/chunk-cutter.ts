@@ -38,6 +38,8 @@ export interface ChunkCutterOptions {
   boundaries: Boundaries
   /** The length of the source's header, which contains no records. The first chunk includes all of it. */
   headBytes?: number
+  /** Bytes before the source's start, which the first cut accounts for. */
+  skippedBytes?: number | undefined
   /** The size of a buffer. A buffer grows if a single record is larger. */
   chunkBytes: number
   /** A record that does not end within this many bytes is refused. */
@@ -63,7 +65,7 @@ export class ChunkCutter {
   /** End of the last complete record in the buffer. */
   #boundaryBytes = 0
   /** Source bytes that were dropped and are not yet accounted for in a cut: a byte order mark, or a skipped record. */
-  #goneBytes = 0
+  #goneBytes: number
   #isAtStart = true
   /** Header bytes at the start of the buffer. */
   #headBytes: number
@@ -75,6 +77,7 @@ export class ChunkCutter {
     this.#options = options
     this.#boundaries = options.boundaries
     this.#headBytes = options.headBytes ?? 0
+    this.#goneBytes = options.skippedBytes ?? 0
     this.#buffer = options.allocate()
   }
 

@@ -3,10 +3,10 @@ import { crc32 } from 'node:zlib'
 import { type Codec, RECORD_BYTES_MAX } from '@walrus-log/core'
 import { CARRIAGE_RETURN, NEWLINE } from '../boundaries/boundaries.js'
 import { boundariesOf } from '../boundaries/boundaries-of.js'
-import type { Input } from '../input.js'
+import { encodingOf, type Input } from '../input.js'
 import { codecOf, type Layout } from '../layout.js'
 import type { InputSource } from '../peeking-source.js'
-import { openSource } from '../source.js'
+import { crcOfZeros, openSource } from '../source.js'
 import { ChunkCutter, type SourceCut } from './chunk-cutter.js'
 import { CHUNK_BYTES, type Sink } from './sink.js'
 
@@ -19,21 +19,24 @@ export interface OpenInput extends Input {
   /** The file's full size. `sizeBytes` excludes a last line that is still being written. */
   fileBytes: number | null
   source: InputSource | undefined
+  /** Why detection refused the file. Its layout is then meaningless. */
+  refusal?: Error | undefined
 }
 
 /**
  * Reads the inputs in order, and submits them to the sink in chunks. Stops early if the signal aborts or the sink stops. Returns the CRC of
- * each file that was read to its end.
+ * each file that was read to its end. `reportedBytes` is, for each file, the position up to which rejects have been reported.
  */
 export async function feed(
   inputs: readonly OpenInput[],
   sink: Sink,
   signal: AbortSignal | undefined,
+  reportedBytes: readonly number[] = [],
 ): Promise<(number | undefined)[]> {
   const crcs: (number | undefined)[] = []
   for (const [fileIndex, input] of inputs.entries()) {
     if (signal?.aborted || sink.isStopped) break
-    const feed = new InputFeed(input, fileIndex, sink)
+    const feed = new InputFeed(input, fileIndex, sink, reportedBytes[fileIndex] ?? 0)
     if (await isGone(input)) {
       await feed.refuse('the file was renamed or removed while others were read; run --resume with its new name')
       continue
@@ -79,26 +82,33 @@ class InputFeed {
   readonly #fileIndex: number
   readonly #sink: Sink
   #cuts = 0
-  #crc = 0
+  /** The source bytes of the submitted cuts. */
+  #position = 0
+  #reportedBytes: number
+  #crc: number
   #isComplete = false
   #isFirst = true
 
-  constructor(input: OpenInput, fileIndex: number, sink: Sink) {
+  constructor(input: OpenInput, fileIndex: number, sink: Sink, reportedBytes: number) {
+    this.#reportedBytes = reportedBytes
+    this.#crc = crcOfZeros(input.holeBytes ?? 0)
     this.#input = input
     this.#fileIndex = fileIndex
     this.#sink = sink
     this.cutter = new ChunkCutter({
       boundaries: boundariesOf(input.layout),
       headBytes: input.layout.headBytes,
+      skippedBytes: input.holeBytes,
       chunkBytes: CHUNK_BYTES,
       recordBytesMax: input.layout.format === 'export' ? EXPORTED_BYTES_MAX : RECORD_BYTES_MAX,
       allocate: () => sink.allocate(),
     })
   }
 
-  /** The CRC of the file's bytes, if all were read without transcoding. */
+  /** The CRC of the file's bytes, if all were read without transcoding or seams. */
   get crc(): number | undefined {
-    return this.#isComplete && this.#input.encoding === undefined ? this.#crc : undefined
+    const isVerbatim = encodingOf(this.#input) === 'utf-8' && !this.#input.seams?.length
+    return this.#isComplete && isVerbatim ? this.#crc : undefined
   }
 
   get isOver(): boolean {
@@ -153,11 +163,15 @@ class InputFeed {
       missingBytes === 0
         ? this.cutter.finish()
         : this.cutter.breakOff(`the file lost its last ${missingBytes} bytes while it was being read`)
-    for (const cut of cuts) await this.#submit(cut)
+    for (const cut of cuts) {
+      if (missingBytes > 0 && cut === cuts.at(-1)) this.#reportedBytes = 0
+      await this.#submit(cut)
+    }
   }
 
   /** Rejects the whole input. */
   refuse(reason: string): Promise<void> {
+    this.#reportedBytes = 0
     return this.#submit({ kind: 'refusal', reason, line: 0, newlines: 0, sourceBytes: 0 })
   }
 
@@ -166,11 +180,16 @@ class InputFeed {
     const { format, table, codec, headBytes } = layout
     const rowsStart = this.#isFirst ? headBytes : 0
     if (cut.kind === 'chunk') this.#isFirst = false
+    this.#position += cut.sourceBytes
+    const unreportedBytes = this.#position - this.#reportedBytes
+    const isReported = this.#reportedBytes > 0 && unreportedBytes <= 0
+    const partBytes = cut.kind === 'chunk' ? Math.max(cut.length - unreportedBytes, 0) : 0
     await this.#sink.submit({
       cut,
       file,
       fileIndex: this.#fileIndex,
       number: this.#cuts++,
+      reportedBytes: isReported ? Number.POSITIVE_INFINITY : partBytes,
       rowsStart,
       table,
       format,

@@ -14,6 +14,8 @@ export interface FileCut {
   fileIndex: number
   /** The cut's index in its file, from 0. It determines which stream its records belong to. */
   number: number
+  /** An earlier run has reported the rejects in this many bytes of a chunk. For a rejected span, any positive number covers all of it. */
+  reportedBytes: number
   /** See `ParserInput`. */
   rowsStart: number
   table: ParserInput['table']

@@ -22,6 +22,13 @@ export class ChunkRejects {
   /** The number of empty lines before the first reject. A strict run stops at that reject. */
   emptyLinesBeforeFirst = 0
 
+  readonly #reportedBytes: number
+
+  /** Rejects in the chunk's first `reportedBytes` are ignored, because an earlier run has reported them. */
+  constructor(reportedBytes = 0) {
+    this.#reportedBytes = reportedBytes
+  }
+
   countEmptyLine(): void {
     this.emptyLines++
     if (this.count === 0) this.emptyLinesBeforeFirst++
@@ -29,6 +36,7 @@ export class ChunkRejects {
 
   /** `position` is where the record begins in the chunk's `bytes`. */
   add(bytes: Uint8Array, position: number, reason: string): void {
+    if (position < this.#reportedBytes) return
     this.firstPosition ??= position
     this.addLine(() => countNewlines(bytes, 0, position), reason)
   }

@@ -38,6 +38,8 @@ export interface RecordPack {
   ends: Uint32Array<ArrayBuffer>
   /** The line on which each record begins, counted from 0 within the chunk. */
   lines: Uint32Array<ArrayBuffer>
+  /** An earlier run has reached this many of the records, and has reported those that the log refused. */
+  reportedCount: number
   /** Empty if no record has a key. */
   keys: (Key | undefined)[]
   /** Empty unless the records are from an export. */
@@ -54,6 +56,8 @@ export type ProducerRequest =
       file: number
       /** The stream for the chunk's records. With `packing`, it applies only to records without a key. */
       stream: number
+      /** See `FileCut`. */
+      reportedBytes: number
       packing?: { partitions: number; isStrict: boolean }
     }
   | { kind: 'begin'; there: KnownRecords[] }

@@ -14,6 +14,7 @@ class PackBuilder {
   readonly #exported: RecordPack['exported'] = []
   #values = new Uint8Array(VALUES_BYTES_MIN)
   #valuesBytes = 0
+  reportedCount = 0
 
   constructor(stream: number) {
     this.#stream = stream
@@ -44,6 +45,7 @@ class PackBuilder {
       values: this.#values,
       ends: Uint32Array.from(this.#ends),
       lines: Uint32Array.from(this.#lines),
+      reportedCount: this.reportedCount,
       keys: this.#keys,
       exported: this.#exported,
     }
@@ -67,7 +69,7 @@ export class Packer {
     this.#newlineAt = this.#newlineFrom(0)
   }
 
-  add(record: ParsedRecord): void {
+  add(record: ParsedRecord, isReported = false): void {
     const stream = streamOf(record, this.#streamWithoutKey, this.#partitions)
     let builder = this.#builders.get(stream)
     if (!builder) {
@@ -75,6 +77,7 @@ export class Packer {
       this.#builders.set(stream, builder)
     }
     builder.add(record, this.#lineOf(record.position))
+    if (isReported) builder.reportedCount++
   }
 
   build(): RecordPack[] {

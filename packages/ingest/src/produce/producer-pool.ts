@@ -177,7 +177,8 @@ export class ProducerPool implements Sink {
     const { cut } = fileCut
     if (cut.kind === 'refusal') {
       const { line, reason, newlines } = cut
-      const reply = { ...emptyChunkReply(), newlines, rejectsCount: 1, rejects: [{ line, reason }] }
+      const rejects = fileCut.reportedBytes > 0 ? [] : [{ line, reason }]
+      const reply = { ...emptyChunkReply(), newlines, rejectsCount: rejects.length, rejects }
       this.#takeReply(sequence, { fileCut, chunksCount: 0, bytes: 0 }, reply)
     } else {
       void this.#parse(sequence, { fileCut, chunksCount: 1, bytes: cut.bytes.length }, cut)
@@ -208,7 +209,7 @@ export class ProducerPool implements Sink {
 
   async #parse(sequence: number, flight: Flight, cut: Extract<SourceCut, { kind: 'chunk' }>): Promise<void> {
     const { keyField, isStrict, partitions } = this.#options
-    const { rowsStart, table, format, codec, fileIndex: file, number } = flight.fileCut
+    const { rowsStart, table, format, codec, fileIndex: file, number, reportedBytes } = flight.fileCut
     const { bytes, length, spans } = cut
     const input: ParserInput = { format, bytes, length, spans, rowsStart, table, codec, keyField }
     // The stream depends only on the chunk's number in its file, so that every run chooses the same one.
@@ -223,7 +224,7 @@ export class ProducerPool implements Sink {
     this.#bytesInFlight += flight.bytes
     try {
       const reply = (await thread.call(
-        { kind: 'parse', chunk: sequence, input, file, stream, packing },
+        { kind: 'parse', chunk: sequence, input, file, stream, reportedBytes, packing },
         transfer,
       )) as ChunkReply
       if (reply.bytes?.length === CHUNK_BYTES) this.#buffersFree.push(reply.bytes)

@@ -66,8 +66,8 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     this.#chunkSent = chunk
   }
 
-  async #parseAndSend({ input, stream, file }: ParseRequest): Promise<Answer<ChunkReply>> {
-    const rejects = new ChunkRejects()
+  async #parseAndSend({ input, stream, file, reportedBytes }: ParseRequest): Promise<Answer<ChunkReply>> {
+    const rejects = new ChunkRejects(reportedBytes)
     const content = emptyContent()
     const there = emptyContent()
     for (const { value, key, position } of parseChunk(input, rejects)) {
@@ -97,14 +97,17 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     return { reply, transfer: [bytes.buffer] }
   }
 
-  #pack({ input, stream }: ParseRequest, packing: NonNullable<ParseRequest['packing']>): Answer<ChunkReply> {
+  #pack(
+    { input, stream, reportedBytes }: ParseRequest,
+    packing: NonNullable<ParseRequest['packing']>,
+  ): Answer<ChunkReply> {
     const { bytes, length } = input
-    const rejects = new ChunkRejects()
+    const rejects = new ChunkRejects(reportedBytes)
     const packer = new Packer(bytes, { stream, partitions: packing.partitions })
     for (const record of parseChunk(input, rejects)) {
       // A reject is noticed only when the parser yields the next valid record. A strict run must not send that record.
       if (packing.isStrict && rejects.count > 0) break
-      packer.add(record)
+      packer.add(record, record.position < reportedBytes)
     }
     const readBytes = packing.isStrict ? (rejects.firstPosition ?? length) : length
     const packs = packer.build()
@@ -149,7 +152,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
         if (sent === 'there') addRecord(there, value.length + keyBytes(key), hash)
       } catch (error) {
         if (!isTooLarge(error)) throw error
-        rejects.addLine(() => pack.lines[index], error.message)
+        if (index >= pack.reportedCount) rejects.addLine(() => pack.lines[index], error.message)
       }
     }
     return { ...emptyChunkReply(), content, there, rejectsCount: rejects.count, rejects: rejects.described }

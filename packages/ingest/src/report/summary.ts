@@ -54,7 +54,7 @@ export interface IngestSummary {
   recordsPerSecond: number
   /** `bytes` divided by `seconds`, in MB of 1,000,000 bytes. */
   mbPerSecond: number
-  /** Number of rejected records. */
+  /** Number of rejected records. With `resume`, it excludes those that an earlier run has reported, unless `strict` is set. */
   rejected: number
   /** The first 20 rejected records, in input order. */
   rejects: Reject[]
@@ -82,7 +82,7 @@ export interface IngestSummary {
   writers: WriterSummary[]
   /** Threads that parsed and sent. */
   producers: number
-  /** Number of partitions of the topic. */
+  /** Number of partitions of the topic; 0 if a resumed run had only empty files, and did not create it. */
   partitions: number
   /** Durability of the topic. */
   durability: Durability
@@ -98,7 +98,7 @@ export interface SummaryParts {
   options: FilledIngestOptions & { producers: number }
   files: string[]
   notes: string[]
-  config: Readonly<TopicConfig>
+  config: Pick<TopicConfig, 'name' | 'partitions' | 'durability'>
   /** Records in the topic before the run. */
   appendedTo: number
   tally: Tally

@@ -47,6 +47,8 @@ export class Tally {
   rejectsCount = 0
   emptyLines = 0
   bytesRead = 0
+  /** The position reached in each file. */
+  readonly readBytes: number[] = []
   position: Position | null = null
   readonly #onReject: (reject: Reject) => void
   #fileIndex = -1
@@ -75,5 +77,6 @@ export class Tally {
     this.bytesRead += sourceBytes
     this.position.line += lines
     this.position.byte += sourceBytes
+    this.readBytes[fileIndex] = this.position.byte
   }
 }

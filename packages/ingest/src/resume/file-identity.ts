@@ -27,6 +27,8 @@ export class FileIdentity {
   readonly bytes: number
   #beginnings: readonly number[] = []
   readonly inode: number
+  /** See `Input`. */
+  holeBytes = 0
   readonly #gzipBytes: number | undefined
   readonly #fingerprints = new Map<number, number>()
 
@@ -50,7 +52,7 @@ export class FileIdentity {
 
   static async of(path: string, bytes: number, inode: number, gzipBytes?: number): Promise<FileIdentity> {
     const identity = new FileIdentity(path, bytes, inode, gzipBytes)
-    identity.#beginnings = beginningsOf(await identity.#read(0, BEGINNING_BYTES_MAX))
+    identity.#beginnings = beginningsOf(await identity.read(0, BEGINNING_BYTES_MAX))
     return identity
   }
 
@@ -76,26 +78,21 @@ export class FileIdentity {
     return last < 0 ? undefined : beginnings[last] === this.#beginnings[last]
   }
 
-  /** Whether there is a newline just before or just after position `bytes`. The file must be longer than `bytes`. */
-  async hasLineEnd(bytes: number): Promise<boolean> {
-    return (await this.#read(bytes - 1, 2)).includes(NEWLINE)
-  }
-
   async hasNewlineAt(position: number): Promise<boolean> {
-    return (await this.#read(position, 1))[0] === NEWLINE
+    return (await this.read(position, 1))[0] === NEWLINE
   }
 
   async #fingerprint(bytes: number): Promise<number> {
     let fingerprint = this.#fingerprints.get(bytes)
     if (fingerprint === undefined) {
       const length = Math.min(bytes, FINGERPRINT_BYTES)
-      fingerprint = crc32(await this.#read(bytes - length, length), crc32(await this.#read(0, length)))
+      fingerprint = crc32(await this.read(bytes - length, length), crc32(await this.read(0, length)))
       this.#fingerprints.set(bytes, fingerprint)
     }
     return fingerprint
   }
 
-  async #read(position: number, length: number): Promise<Buffer> {
+  async read(position: number, length: number): Promise<Buffer> {
     const handle = await open(this.path, 'r')
     try {
       if ((await handle.stat()).ino !== this.inode) {

@@ -23,6 +23,11 @@ export interface SplitSettings extends Pick<Table, 'quote' | 'isSpaced' | 'rules
   headBytes: number | null
   list: string | null
   isOldMac: boolean | null
+  /** The remaining fields are missing in entries from earlier versions, which read holes like other bytes. */
+  encoding?: string
+  holeBytes?: number
+  /** The positions of the file's seams; see `Seam`. */
+  seams?: number[]
 }
 
 /** Identifies a file regardless of its name. */
@@ -43,6 +48,8 @@ export interface SourceFile extends ContentIdentity {
   /** The file's last known path. */
   path: string
   reading: SplitSettings
+  /** A run that ended has reported the rejects before this position. Missing in entries from earlier versions. */
+  reportedBytes?: number
   /** The file's chunks are distributed over this many streams, starting with `streamFirst`. */
   streams: number
   streamFirst: number
@@ -174,10 +181,10 @@ export function begin(
   replaced: ReadonlySet<number>,
   nexts: readonly number[],
 ): IngestedFiles {
-  // Drop the entries without records, unless a group refers to them.
+  // Drop the entries without records, unless a group refers to them or they may have reported rejects.
   const grouped = new Set(ingested.groups.flatMap((group) => group.files))
   const kept = ingested.files.flatMap((file, index) => {
-    return grouped.has(index) || (!replaced.has(index) && hasRecords(file)) ? [index] : []
+    return grouped.has(index) || (!replaced.has(index) && (hasRecords(file) || file.reportedBytes)) ? [index] : []
   })
   const forgotten = Math.max(kept.length + run.length - FILES_MAX, 0)
   const left = [...kept.slice(0, forgotten).filter((index) => grouped.has(index)), ...kept.slice(forgotten)]
@@ -193,6 +200,8 @@ export interface FileResult {
   /** The number of records sent to each stream. */
   added: readonly number[]
   crc: number | undefined
+  /** The position up to which all records were stored or rejected. */
+  readBytes?: number | undefined
 }
 
 /** Ends the latest run. */
@@ -208,6 +217,7 @@ export function end(ingested: IngestedFiles, done: readonly FileResult[]): Inges
       splits.map(([own]) => own),
     )
     ended.files[file].crc = done[index].crc ?? ended.files[file].crc
+    ended.files[file].reportedBytes = Math.max(done[index].readBytes ?? 0, ended.files[file].reportedBytes ?? 0)
     left = splits.map(([, rest]) => rest)
   }
   return ended

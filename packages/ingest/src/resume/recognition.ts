@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { nameUnpacked } from '../format.js'
 import { listed } from '../listed.js'
 import { invalid } from '../options.js'
-import { logOf } from '../rotation.js'
+import { hasLogName, isSameLog, logOf } from '../rotation.js'
 import { FileIdentity } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 import { isPackedFrom, type PackedLog } from './packed-log.js'
@@ -69,12 +69,12 @@ export async function recognise(
   )
   const named = [...files, ...[...skipped.keys()].map(({ input }) => ({ path: resolve(input.path!) }))]
   for (const [index, file] of files.entries()) {
-    if (found[index] !== undefined || file.bytes === 0) continue
-    found[index] = longerCopy(file, left)
+    if (found[index] !== undefined || file.bytes === file.holeBytes) continue
+    found[index] = await longerCopy(file, left)
     if (found[index] !== undefined) left.delete(found[index])
   }
   for (const [index, file] of files.entries()) {
-    if (found[index] !== undefined || file.bytes === 0) continue
+    if (found[index] !== undefined || file.bytes === file.holeBytes) continue
     await checkCopy(file, files)
     await checkTwin(file, files)
     const former = sources.findLast(({ path }) => path === file.path)
@@ -90,9 +90,6 @@ async function sourcesOf(file: FileIdentity, sources: readonly SourceFile[]): Pr
   return found.sort((left, right) => right.bytes - left.bytes)
 }
 
-const isSameLog = (file: { path: string }, other: { path: string }): boolean =>
-  logOf(file.path) !== undefined && logOf(file.path) === logOf(other.path)
-
 /** Whether the ingested file is still at its path. If so, another file with the same bytes is a copy, not a rename. */
 async function isInPlace(source: SourceFile): Promise<boolean> {
   return (await (await FileIdentity.at(source.path))?.continues(source)) ?? false
@@ -102,16 +99,22 @@ async function isInPlace(source: SourceFile): Promise<boolean> {
  * Finds the entry for a log that was rotated by copying and truncating. Lines written between those two steps are missing from the copy, so
  * the entry may be longer than the file. Verification checks that the remaining lines match.
  */
-function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFile | undefined {
+async function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): Promise<SourceFile | undefined> {
   const log = logOf(file.path)
-  if (log === undefined || log === file.path) return undefined
-  return [...left].find((source) => isSameLog(file, source) && source.bytes > file.bytes && file.beginsLike(source))
+  if (log === file.path) return undefined
+  for (const source of left) {
+    // All files with a hole begin alike, but only copies have the same hole.
+    const { holeBytes = file.holeBytes } = source.reading
+    const isAlike = source.bytes > file.bytes && holeBytes === file.holeBytes && file.beginsLike(source)
+    if (source.path === log && isAlike && !(await isInPlace(source))) return source
+  }
+  return undefined
 }
 
 /** Throws if a rotated log duplicates the beginning of the current log, which happens in the middle of a rotation. */
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = logOf(file.path)
-  const log = path === undefined || path === file.path ? undefined : files.find((other) => other.path === path)
+  const log = path === file.path ? undefined : files.find((other) => other.path === path)
   if (!log || !(await log.continues(await file.upTo(file.bytes)))) return
   throw changed(
     `all of ${file.path} is also at the beginning of ${log.path}`,
@@ -131,21 +134,25 @@ async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** Checks a file that has replaced an ingested file at the same path. Throws unless it is a new log and the old log no longer exists. */
+/**
+ * Checks a file that has replaced an ingested file at the same path. Throws unless it is a new log and the old log no longer exists.
+ * A file is a log if its name says so, or if it has rotated files.
+ */
 async function checkReplaced(
   file: FileIdentity,
   former: SourceFile,
   files: readonly { path: string }[],
 ): Promise<void> {
-  if (logOf(file.path) === undefined) {
-    throw changed(`${file.path} is no longer the file that was being ingested`, 'ingest it without --resume')
-  }
   const named = new Set(files.map(({ path }) => path))
   const directory = dirname(file.path)
   const others = (await readdir(directory)).filter((name) => {
     const path = join(directory, name)
     return !named.has(path) && isSameLog({ path: nameUnpacked(path) }, file)
   })
+  const isLog = hasLogName(file.path) || files.some((other) => other.path !== file.path && isSameLog(other, file))
+  if (others.length === 0 && !isLog) {
+    throw changed(`${file.path} is no longer the file that was being ingested`, 'ingest it without --resume')
+  }
   // The former log no longer exists, so there is no point in asking the user to add it to the run.
   if (others.length === 0) return
   throw changed(

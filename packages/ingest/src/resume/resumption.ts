@@ -1,9 +1,9 @@
+import { isDeepStrictEqual } from 'node:util'
 import { isWalrusError, maxOf } from '@walrus-log/core'
 import type { OpenInput } from '../feed/feeder.js'
 import { CHUNK_BYTES } from '../feed/sink.js'
-import type { Format } from '../format.js'
-import type { Input } from '../input.js'
-import { RULES } from '../layout.js'
+import { isSameLog } from '../rotation.js'
+import { knownInput, newInput, type Open, readingOf } from './as-before.js'
 import { countRecords } from './counting.js'
 import { FileIdentity } from './file-identity.js'
 import {
@@ -52,8 +52,7 @@ export interface ResumptionOptions {
   key: string | undefined
   /** Skip what earlier runs ingested from the same files. */
   isResume: boolean
-  /** Opens a file and detects its layout. `format` is the format that an earlier run used. */
-  open(input: Input, format?: Format): Promise<OpenInput>
+  open: Open
 }
 
 /** One of the run's files. */
@@ -78,6 +77,7 @@ export class Resumption {
   #ingested: IngestedFiles
   /** Indexed by file. */
   readonly #places: StreamAssignment[] = []
+  readonly #reportedBytes: number[] = []
   readonly #isCopy: boolean[] = []
   #offsets: readonly number[] = []
   #isOrdered = true
@@ -106,21 +106,20 @@ export class Resumption {
       if (isResume || !isWalrusError(error) || !['SEGMENT_CORRUPT', 'FORMAT_VERSION'].includes(error.code)) throw error
     }
     const { files } = ingested
-    const { inputs, identities, skipped } = await filesToRead(options, filesWithRecords(ingested))
-    const sources = isResume ? await recognise(identities, skipped, filesWithRecords(ingested)) : []
+    const stored = filesWithRecords(ingested)
+    const withoutRecords = new Set(isResume ? files : [])
+    for (const source of stored) withoutRecords.delete(source)
+    const { inputs, identities, skipped } = await filesToRead(options, stored)
+    const sources = isResume ? await recognise(identities, skipped, stored) : []
     const parts: Part[] = []
     const replaced = new Set<number>()
     for (const [index, identity] of identities.entries()) {
       const source = sources[index]
       let input = inputs[index]
-      if (source) {
-        const { format } = source.reading
-        // After a rename, the extension may suggest a different format.
-        if (format !== input.layout.format) input = await open({ ...input, sizeBytes: input.fileBytes }, format)
-        input = await inputAsBefore(input, identity, source)
-        await checkReading(input, identity, source, key)
-      }
-      parts.push({ input, identity, known: source && files.indexOf(source) })
+      if (source) input = await knownInput(input, identity, source, key, open)
+      else if (isResume) input = await newInput(input, identity, stored, open)
+      const entry = source ?? (await takeRejected(withoutRecords, identity, readingOf(input, key)))
+      parts.push({ input, identity, known: entry && files.indexOf(entry) })
       for (const [known, { path, inode, ...other }] of files.entries()) {
         const isSame = !isResume && (path === identity.path || inode === identity.inode)
         if (isSame && (await identity.continues({ inode, ...other }))) replaced.add(known)
@@ -132,6 +131,11 @@ export class Resumption {
   /** The inputs, with the layouts that earlier runs used. */
   get inputs(): readonly OpenInput[] {
     return this.#parts.map(({ input }) => input)
+  }
+
+  /** For each input, the position up to which earlier runs have reported its rejects. */
+  get reportedBytes(): readonly number[] {
+    return this.#reportedBytes
   }
 
   /** The number of streams to open, including all that earlier runs used. */
@@ -178,7 +182,9 @@ export class Resumption {
             streams,
             streamFirst,
           }
-      run.push({ ...own, offsets: ownOffsets, ranges: before?.ranges ?? [] })
+      const reportedBytes = known === undefined ? 0 : (files[known].reportedBytes ?? 0)
+      this.#reportedBytes.push(reportedBytes)
+      run.push({ ...own, reportedBytes, offsets: ownOffsets, ranges: before?.ranges ?? [] })
     }
     this.#ingested = begin(this.#ingested, run, replaced, nexts)
     await this.#notes.write(this.#ingested)
@@ -189,7 +195,7 @@ export class Resumption {
   async end(done: readonly FileResult[]): Promise<void> {
     this.#ingested = end(
       this.#ingested,
-      done.map(({ added, crc }, index) => ({ added, crc: this.#isCopy[index] ? undefined : crc })),
+      done.map((result, index) => (this.#isCopy[index] ? { ...result, crc: undefined } : result)),
     )
     await this.#notes.write(this.#ingested)
   }
@@ -223,7 +229,9 @@ export class Resumption {
       if (group === undefined) return
       const [index] = group.files
       const source = files[index]
-      const part = this.#parts.find(({ known }) => known === index)
+      // Earlier versions gave each name of a file its own entry.
+      const isAlias = ({ identity }: Part): boolean => identity.inode === source.inode && identity.mayContinue(source)
+      const part = this.#parts.find(({ known }) => known === index) ?? this.#parts.find(isAlias)
       if (part === undefined) {
         throw changed(
           `${source.path} was being ingested together with ${files[group.files[1]].path} by a run that did not finish`,
@@ -238,10 +246,25 @@ export class Resumption {
   }
 }
 
+/** Finds and removes the entry of a file that has had only rejects. Such an entry binds nothing: with other settings, the file is new. */
+async function takeRejected(
+  entries: Set<SourceFile>,
+  file: FileIdentity,
+  reading: SplitSettings,
+): Promise<SourceFile | undefined> {
+  for (const entry of entries) {
+    const isSame = (entry.inode === file.inode || isSameLog(entry, file)) && isDeepStrictEqual(entry.reading, reading)
+    if (!isSame || !(await file.continues(entry))) continue
+    entries.delete(entry)
+    return entry
+  }
+  return undefined
+}
+
 /** Opens the gzip files that may contain new records, and skips the others. */
 async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: readonly SourceFile[]) {
-  const identityOf = ({ path, fileBytes, inode, gzipBytes }: OpenInput): Promise<FileIdentity> =>
-    FileIdentity.of(path!, fileBytes!, inode!, gzipBytes)
+  const identityOf = async ({ path, fileBytes, inode, gzipBytes, holeBytes = 0 }: OpenInput): Promise<FileIdentity> =>
+    Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes })
   const known = new Map<OpenInput, FileIdentity>()
   for (const input of named) if (!isPacked(input)) known.set(input, await identityOf(input))
   const skipped = await skippedOf(named.filter(isPacked), [...known.values()], sources)
@@ -254,74 +277,4 @@ async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: 
     identities.push(known.get(input) ?? (await identityOf(input)))
   }
   return { inputs, identities, skipped }
-}
-
-function readingOf(
-  { layout: { format, table, headBytes, list, isOldMac } }: OpenInput,
-  key: string | undefined,
-): SplitSettings {
-  const { separator = ',', quote = 'around', isSpaced = false, rules = RULES.latest } = table ?? {}
-  return {
-    format,
-    delimiter: separator,
-    key: key ?? null,
-    quote,
-    isSpaced,
-    rules,
-    headBytes,
-    list: list ?? '',
-    isOldMac,
-  }
-}
-
-/** Keeps the layout that an earlier run detected, even if that run saw less of the file or used older rules. */
-async function inputAsBefore(input: OpenInput, identity: FileIdentity, source: SourceFile): Promise<OpenInput> {
-  const { layout, sizeBytes, fileBytes } = input
-  const { bytes, reading } = source
-  const { quote, isSpaced, rules } = reading
-  const table = layout.table && { ...layout.table, quote, isSpaced, rules }
-  if (table && rules <= RULES.blanksCount) table.columns = table.columns.slice(0, table.columnsNamed)
-  // Earlier versions did not store `isOldMac`, and treated it as false if the file ended with a line feed.
-  const isOldMac = reading.isOldMac ?? (layout.isOldMac && !(await identity.hasNewlineAt(bytes - 1)))
-  // If the earlier run ingested an unterminated last line, include it in this run too.
-  const hasTakenAll = bytes > sizeBytes! && bytes === fileBytes
-  return { ...input, sizeBytes: hasTakenAll ? bytes : sizeBytes, layout: { ...layout, table, isOldMac } }
-}
-
-/** The fields of `SplitSettings` that options control. The others are detected from the file. */
-const OPTIONS = {
-  format: 'format',
-  delimiter: 'delimiter',
-  key: 'key',
-  headBytes: 'skipLines',
-  list: 'records',
-} as const
-
-async function checkReading(
-  input: OpenInput,
-  identity: FileIdentity,
-  { path, bytes, reading }: SourceFile,
-  key: string | undefined,
-): Promise<void> {
-  const now = readingOf(input, key)
-  for (const name of Object.keys(OPTIONS) as (keyof typeof OPTIONS)[]) {
-    if (reading[name] === now[name] || (reading[name] === null && name !== 'key')) continue
-    const before = name === 'headBytes' ? 'another value' : JSON.stringify(reading[name])
-    throw changed(`${path} was ingested with ${before} for the option ${OPTIONS[name]}`, 'resume with the same value')
-  }
-  if (bytes >= identity.bytes) return
-  // Refuse a JSON document that has grown. It cannot have been simply appended to, because its closing brackets must have moved.
-  if (reading.format === 'json' || input.layout.isReformatted) {
-    throw changed(
-      `${path} has grown, and a file of format json cannot be resumed once it grows`,
-      'ingest it without --resume',
-    )
-  }
-  // Refuse a file whose last line has grown: the earlier run may have stored the partial line as a record, which cannot be undone.
-  if (!(await identity.hasLineEnd(bytes))) {
-    throw changed(
-      `${path} had an unterminated last line when it was ingested (up to byte ${bytes}), and that line has grown since`,
-      'ingest the new data from a separate file, or the whole file without --resume',
-    )
-  }
 }

@@ -1,5 +1,5 @@
 import type { Topic } from '@walrus-log/actors'
-import { isWalrusError } from '@walrus-log/core'
+import { systemErrorCode, type WalrusError } from '@walrus-log/core'
 import {
   addRecord,
   type ChainTail,
@@ -28,8 +28,9 @@ async function readBack(
       if (typeof result !== 'number') return { reply: result }
       from = result
     } catch (error) {
-      if (!isWalrusError(error) || error.code !== 'OFFSET_OUT_OF_RANGE' || !(error.first! > from)) throw error
-      from = error.first!
+      const first = systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE' ? (error as WalrusError).first : undefined
+      if (first === undefined || first <= from) throw error
+      from = first
     }
   }
 }
