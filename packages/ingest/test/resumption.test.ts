@@ -86,6 +86,14 @@ describe('a killed run over several files', () => {
     }
   })
 
+  it('is resumed without a file that was empty', async () => {
+    const { write, open } = setUp()
+    write('a.ndjson', '')
+    write('b.ndjson', '4\n5\n')
+    await (await open(['a.ndjson', 'b.ndjson'])).begin([0], [0])
+    expect(await (await open(['b.ndjson'])).begin([1], [1])).toEqual([[[0, 1]]])
+  })
+
   it('cannot be resumed without its first file', async () => {
     const { write, open } = setUp()
     write('a.ndjson', '1\n2\n3\n')

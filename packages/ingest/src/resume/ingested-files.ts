@@ -88,10 +88,13 @@ export const countOf = (ranges: SequenceRanges): number =>
 
 export const hasRecords = ({ ranges }: { ranges: SequenceRanges[] }): boolean => ranges.some(({ length }) => length > 0)
 
+/** Whether the run had nothing to read. Such an entry identifies no file. */
+export const isEmpty = ({ bytes, reading }: SourceFile): boolean => bytes <= (reading.holeBytes ?? 0)
+
 /** The files that have, or may have, records in the log. */
 export function filesWithRecords({ files, groups }: IngestedFiles): SourceFile[] {
   const grouped = new Set(groups.flatMap((group) => group.files))
-  return files.filter((file, index) => file.bytes > 0 && (hasRecords(file) || grouped.has(index)))
+  return files.filter((file, index) => !isEmpty(file) && (hasRecords(file) || grouped.has(index)))
 }
 
 /** Appends `more` to `ranges`, merging adjacent ranges. */

@@ -13,6 +13,7 @@ import {
   filesWithRecords,
   hasRecords,
   type IngestedFiles,
+  isEmpty,
   nothingIngested,
   type SequenceRanges,
   type SourceFile,
@@ -229,6 +230,10 @@ export class Resumption {
       if (group === undefined) return
       const [index] = group.files
       const source = files[index]
+      if (isEmpty(source)) {
+        this.#ingested = splitGroup(this.#ingested, group, { records: [], cuts: 0 })
+        continue
+      }
       // Earlier versions gave each name of a file its own entry.
       const isAlias = ({ identity }: Part): boolean => identity.inode === source.inode && identity.mayContinue(source)
       const part = this.#parts.find(({ known }) => known === index) ?? this.#parts.find(isAlias)
