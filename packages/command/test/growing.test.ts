@@ -184,6 +184,16 @@ describe('a rejected line', () => {
     expect(codes).toEqual([1, 0, 0, 1, 0])
   })
 
+  it('does not refuse the new file of a known log, even if it has nothing else', async () => {
+    const { add, run, file } = setUp()
+    add('app.jsonl', '1\n')
+    await run()
+    add('app.jsonl', '2\n')
+    fs.renameSync(file('app.jsonl'), file('app.jsonl.1'))
+    add('app.jsonl', 'Error: out of memory\n')
+    expect(await run()).toMatchObject({ records: 1, rejected: 1, verified: true })
+  })
+
   it('does not bind a file without records to its options', async () => {
     const { add, run } = setUp()
     add('a.ndjson', '{"n":1}\n')
@@ -293,12 +303,14 @@ it('each line arrives once and whole, while a log grows and rotates and runs are
     let [badLines, rejected, rotations] = [0, 0, 0]
     /** The unwritten end of the last line. */
     let rest = ''
+    /** A log that no run has read may be refused for its bad lines. */
+    let isKnown = false
 
     const write = (): void => {
       let text = rest
       for (let count = 1 + below(random, 4); count > 0; count--) {
         const words = `${expected.length} ${'x'.repeat(random() < 0.2 ? 150_000 : 30)}`
-        const isBad = expected.length > 0 && random() < 0.15
+        const isBad = isKnown && random() < 0.2
         if (isBad) badLines++
         else expected.push(name === 'app.jsonl' ? JSON.stringify({ words }) : words)
         text += `${isBad ? `bad line ${badLines} caf\xe9` : expected.at(-1)}\n`
@@ -336,6 +348,7 @@ it('each line arrives once and whole, while a log grows and rotates and runs are
       if (summary === undefined) return
       expect(summary.verifyProblems).toEqual([])
       rejected += summary.rejected
+      isKnown ||= summary.records > 0
     }
 
     write()

@@ -147,7 +147,13 @@ async function ingestInputs(
     const open: Open = (input, before) =>
       openInput(
         input,
-        { ...options, topic: name, format: options.format ?? before?.format, quote: options.quote ?? before?.quote },
+        {
+          ...options,
+          topic: name,
+          format: options.format ?? before?.format,
+          quote: options.quote ?? before?.quote,
+          isKnown: before !== undefined,
+        },
         hooks.signal,
       )
     const resumption = notes && (await Resumption.open({ notes, inputs: files, key, isResume, open }))

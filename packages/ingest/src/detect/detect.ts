@@ -62,7 +62,8 @@ function hasReturnsOnly(bytes: Buffer): boolean {
 
 /** Throws if the content does not match the format, such as a login page downloaded in place of the data. Returns false if it needs more bytes. */
 function isOfKind(format: Format, { bytes, isLast }: InputHead, hints: Hints): boolean {
-  if (format === 'lines') return true
+  // A known log may begin with a stack trace, whose lines are only rejects.
+  if (format === 'lines' || (format === 'ndjson' && hints.isKnown)) return true
   const text = bytes.toString('utf8').trimStart()
   const refused = (what: string, todo: string) => {
     const shown = text.slice(0, TEXT_SHOWN_MAX).replace(/\s+/g, ' ').trimEnd()

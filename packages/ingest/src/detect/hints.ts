@@ -18,6 +18,8 @@ export interface Hints {
   records?: string | undefined
   key?: string | undefined
   resume?: boolean
+  /** Earlier runs have read this log in `format`. */
+  isKnown?: boolean
 }
 
 /** The beginning of an input. */
