@@ -86,6 +86,15 @@ describe('a killed run over several files', () => {
     }
   })
 
+  it('has its records counted correctly if a chunk ends within a long line', async () => {
+    const { write, open } = setUp()
+    write('a.ndjson', `1\n2\n"${'x'.repeat(300_000)}"\n`)
+    write('b.ndjson', '4\n5\n')
+    const names = ['a.ndjson', 'b.ndjson']
+    await (await open(names)).begin([0], [0])
+    expect(await (await open(names)).begin([4], [4])).toEqual([[[0, 3]], [[3, 4]]])
+  })
+
   it('is resumed without a file that was empty', async () => {
     const { write, open } = setUp()
     write('a.ndjson', '')

@@ -29,7 +29,8 @@ export async function countRecords(
   { key, partitions }: { key: string | undefined; partitions: number },
 ): Promise<RecordCounts> {
   const counted: RecordCounts = { records: Array<number>(streams).fill(0), cuts: 0 }
-  const buffer = new Uint8Array(CHUNK_BYTES)
+  // The cutter copies a chunk's unfinished line into the next buffer before it submits the chunk, so one buffer would not do.
+  const allocate = () => new Uint8Array(CHUNK_BYTES)
   const submit = async ({ cut, rowsStart, table, format, codec }: FileCut): Promise<void> => {
     const stream = (streamFirst + counted.cuts++) % streams
     if (cut.kind === 'refusal') return
@@ -43,7 +44,7 @@ export async function countRecords(
       counted.records[streamOf(record, stream, partitions)]++
     }
   }
-  const sink: Sink = { isStopped: false, isStarved: false, changed: async () => {}, allocate: () => buffer, submit }
+  const sink: Sink = { isStopped: false, isStarved: false, changed: async () => {}, allocate, submit }
   await feed([input], sink, undefined)
   return counted
 }
