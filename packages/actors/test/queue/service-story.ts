@@ -564,16 +564,19 @@ export class ServiceStory implements Stage {
     const { batches } = this.world.log
     const uses = new Map<string, number>()
     for (const id of this.#ids) uses.set(id, (uses.get(id) ?? 0) + 1)
+    // A record with a lost verdict may take its id from an earlier job, but never the other way round.
+    const served = new Set<string>()
     const hit = new Set(
       batches.flatMap(({ entry, isDamaged }) =>
         (isDamaged ? (entry?.rows ?? []) : []).flatMap((row) => (row[7] ? row[0] : [])),
       ),
     )
-    for (const { offset, jobs, isDamaged } of batches)
-      for (const [index, { id, input }] of jobs.entries()) {
-        const isExcused = isDamaged || hit.has(offset + index) || uses.get(id)! > 1
+    for (const { offset, jobs, isDamaged } of batches.toReversed())
+      for (const [index, { id, input }] of [...jobs.entries()].reverse()) {
+        const isNew = uses.get(id) === 1 || this.#verdicts.get(offset + index) === true
         const isWithdrawn = this.#requests.cancelled.has(id) || this.#requests.mayClear(offset + index, ...JOB_STATES)
-        assert(isExcused || isWithdrawn || this.#runs.has(input!), `job ${offset + index} has never run`)
+        if (isDamaged || hit.has(offset + index) || isWithdrawn || this.#runs.has(input!)) served.add(id)
+        assert(!isNew || served.has(id), `job ${offset + index} has never run`)
       }
   }
 }

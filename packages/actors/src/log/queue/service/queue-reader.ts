@@ -69,7 +69,7 @@ export class QueueReader {
   }
 
   /** Decides about the records that no entry covers, as `QueueState.admit` will. Without a service, they stay undecided for any time. */
-  async #dropDuplicates({ table, head }: QueueReplay, nowMs: number): Promise<void> {
+  async #dropDuplicates({ table, head, replacing }: QueueReplay, nowMs: number): Promise<void> {
     const settings = { ...SETTINGS_DEFAULT, ...head.settings }
     const isUndecided = (slot: number): boolean =>
       table.stateOf(slot) !== FREE && table.double(slot, NUMBER) >= head.seen
@@ -87,7 +87,9 @@ export class QueueReader {
       const [record] = await this.#lookup.recordsOf(table, [slot])
       if (record === null) return false
       const job = newJobOf(table.double(slot, NUMBER), record, headersOf(record[JOB_HEADERS]))
-      return yieldsId(table, settings, known, job, nowMs)
+      return (
+        yieldsId(table, settings, known, job, nowMs) || replacing?.(job.number, table.double(known, NUMBER)) === true
+      )
     }
     for (const slot of undecided.sort((one, other) => table.double(one, NUMBER) - table.double(other, NUMBER))) {
       const job = table.double(slot, NUMBER)
@@ -119,12 +121,14 @@ export class QueueReader {
     if (request.op === 'counts' || request.op === 'status') return { ...(await statusOf(replay, views)), nowMs }
     if (request.op !== 'get') throw readOnlyError('this call of a queue')
     const idHash = hashOfId(request.id)
-    let found = -1
-    for (let slot = 0; slot < table.slotsEnd; slot++) {
-      if (!table.hasId(slot, idHash) || table.stateOf(slot) === FREE || table.hasLostId(slot)) continue
-      if (found < 0 || table.double(slot, NUMBER) < table.double(found, NUMBER)) found = slot
-    }
-    return views.job(found)
+    const jobs: number[] = []
+    for (let slot = 0; slot < table.slotsEnd; slot++)
+      if (table.hasId(slot, idHash) && table.stateOf(slot) !== FREE && !table.hasLostId(slot))
+        jobs.push(table.double(slot, NUMBER))
+    if (jobs.length === 0) return null
+    // Only damage leaves several.
+    jobs.sort((one, other) => one - other)
+    return views.job(table.slotOf(jobs.reduce((holder, job) => (replay.replacing?.(job, holder) ? job : holder))))
   }
 }
 

@@ -28,6 +28,15 @@ import { LOOKUP_BYTES, QueueRecords, type ReadableLog, SCAN_BYTES, type Scanned 
 /** How many duplicates are remembered for the callers that ask about their `add`. */
 const DUPLICATES_MAX = 65_536
 
+type Damage = [from: number, to: number][]
+
+/** Whether a record takes its id from the earlier job that has it. Both are named by their numbers. */
+export type Replacing = (job: number, holder: number) => boolean
+
+/** A lost entry between the two may have freed the id, and the later job must not be lost for that. */
+const hasDamageBetween = (damage: Damage, holder: number, job: number): boolean =>
+  damage.some(([from]) => holder < from && from < job)
+
 /** The recent records that did not become jobs. */
 export class Duplicates {
   /** Older ones have been forgotten. */
@@ -68,9 +77,13 @@ export class QueueReplay {
   /** The records and rows that were applied. */
   items = 0
   /** The ranges of offsets that could not be read. */
-  readonly damage: [from: number, to: number][] = []
-  /** Only after damage: the jobs that replace another. The entry that removed the other may be lost. */
-  replacing: Set<number> | undefined
+  readonly damage: Damage = []
+  /** Only after damage, which may have revived a job whose id is another's by now. */
+  replacing: Replacing | undefined
+  /** Only after damage: the jobs that are surely no duplicates, because they replace another, or have a row. */
+  #proven: Set<number> | undefined
+  /** Whether the table had more jobs than the last entry has counted. */
+  #hasSurplus = false
   readonly #addsUndecided: boolean
   readonly #hidden = new Set<number>()
 
@@ -87,12 +100,14 @@ export class QueueReplay {
   static async run(log: ReadableLog, addsUndecided: boolean): Promise<QueueReplay> {
     const records = new QueueRecords(log)
     const [end, { first }] = [await log.end(), log]
-    const found = await findHead(records, first, end)
+    const lastDamage: Damage = []
+    const found = await findHead(records, first, end, lastDamage)
     const head = found ?? emptyHead(first)
-    if (found === undefined && !addsUndecided) return new QueueReplay(records, head, first, false)
-    const replayFrom = async (from: number, replacing?: Set<number>): Promise<QueueReplay> => {
+    if (found === undefined && !addsUndecided)
+      return new QueueReplay(records, head, first, false).#after(lastDamage, end)
+    const replayFrom = async (from: number, proven?: Set<number>): Promise<QueueReplay> => {
       const replay = new QueueReplay(records, head, from, addsUndecided)
-      replay.replacing = replacing
+      replay.#proven = proven
       await replay.follow(end)
       replay.#requeueUnleased()
       return replay
@@ -100,7 +115,18 @@ export class QueueReplay {
     const start = Math.max(head.cleanedTo, first)
     const replay = await replayFrom(Math.max(head.replayFrom, start))
     // The damage may have hit the checkpoint. Each job has its record or a copy after `start`, so the whole log can do without it.
-    return replay.damage.length > 0 ? replayFrom(start, new Set()) : replay
+    if (replay.damage.length === 0) return replay
+    const whole = await replayFrom(start, new Set())
+    return whole.#after(whole.damage, end)
+  }
+
+  /** Sets `replacing` for the records below `end`. If the last entry's count is right, no damage before it has hit a removal. */
+  #after(damage: Damage, end: number): this {
+    if (damage.length === 0) return this
+    const proven = this.#proven
+    const freeing = damage.filter(([from]) => this.#hasSurplus || from > this.entryAt)
+    this.replacing = (job, holder) => job < end && (proven?.has(job) || hasDamageBetween(freeing, holder, job))
+    return this
   }
 
   /** Applies the log up to `end`. If this rejects, start a new replay. */
@@ -118,7 +144,7 @@ export class QueueReplay {
   }
 
   #add(job: NewJob): number {
-    if (job.replaces) this.replacing?.add(job.number)
+    if (job.replaces) this.#proven?.add(job.number)
     return this.table.add(job)
   }
 
@@ -146,22 +172,17 @@ export class QueueReplay {
       this.#hidden.delete(number)
       const slot = table.slotOf(number)
       if (slot >= 0) table.remove(slot)
-      this.replacing?.delete(number)
+      this.#proven?.delete(number)
     }
+    this.#hasSurplus = table.size > head.jobs
   }
 
   #applyRow([number, state, tries, crashes, timeMs, lease, note, copy, durationMs]: Row, offset: number): void {
     const { table } = this
     let slot = table.slotOf(number)
     if (slot < 0 && copy !== undefined) slot = this.#add(newJobOf(number, copy, headersOf(copy[JOB_HEADERS])))
-    // A part may have added the job, and has no headers.
-    else if (
-      copy !== undefined &&
-      this.replacing !== undefined &&
-      newJobOf(number, copy, headersOf(copy[JOB_HEADERS])).replaces
-    )
-      this.replacing.add(number)
     if (slot < 0) return
+    this.#proven?.add(number)
     table.setState(slot, state, crashes, timeMs)
     if (durationMs !== undefined) table.setDurationMs(slot, durationMs)
     table.setInt(slot, TRIES, tries)
@@ -193,15 +214,21 @@ const emptyHead = (first: number): EntryHead => ({
   offer: null,
 })
 
-/** Searches backwards for the last entry. */
-async function findHead(records: QueueRecords, first: number, last: number): Promise<EntryHead | undefined> {
+/** Searches backwards for the last entry. Adds what it cannot read to `damage`. */
+async function findHead(
+  records: QueueRecords,
+  first: number,
+  last: number,
+  damage: Damage,
+): Promise<EntryHead | undefined> {
+  const onDamage = (from: number, to: number): void => void damage.push([from, to])
   for (let end = last, span = 1; end > first; end -= span, span *= 8) {
     let head: EntryHead | undefined
     const visit = (record: Scanned): void => {
       if (record.isEntry) head = record.entry(false)
     }
     for (let next = Math.max(end - span, first); next < end; )
-      next = await records.scan(next, end, span > 64 ? SCAN_BYTES : LOOKUP_BYTES, { visit, onDamage() {} })
+      next = await records.scan(next, end, span > 64 ? SCAN_BYTES : LOOKUP_BYTES, { visit, onDamage })
     if (head !== undefined) return head
   }
   return undefined
