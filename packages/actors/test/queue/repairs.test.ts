@@ -1,7 +1,7 @@
 // A damaged entry makes jobs run again, but loses no job whose record is intact, and falsifies no result.
 
 import { describe, expect, test } from 'vitest'
-import type { SentJob } from '#actors/log/common/queue.js'
+import { ON_DONE, ON_FAILED, type SentJob } from '#actors/log/common/queue.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { Batch } from './memory-log.js'
 import { Script } from './script.js'
@@ -65,3 +65,16 @@ test('a record is a duplicate if the damage before it has freed no id', async ()
   world.add({ id: 'a' })
   await expectOnly(world, job, damaged)
 })
+
+test.for(['done', 'failed'] as const)(
+  'a %s job whose outcome is lost runs again, although a hook has heard of it',
+  async (kind) => {
+    const [world, hooks] = [new Script(), ON_DONE | ON_FAILED]
+    const job = world.add({ id: 'a' })
+    await world.report(await world.take({ hooks }), kind, kind === 'done' ? Buffer.from('result') : ['error', null])
+    const damaged = lastEntry(world)
+    const [{ timeMs }] = (await world.clock.run(world.poll({ hooks })))!.notices!
+    await world.ask({ op: 'report', worker: 1, outcomes: [], progress: [], hooks, heard: [[job, timeMs]] })
+    await expectOnly(world, job, damaged)
+  },
+)

@@ -1,5 +1,7 @@
 import { INDEXED_JOBS_MAX } from '../../common/queue.js'
 import {
+  DONE,
+  FAILED,
   isOverdue,
   JobTable,
   type NewJob,
@@ -183,6 +185,8 @@ export class QueueReplay {
     if (slot < 0 && copy !== undefined) slot = this.#add(newJobOf(number, copy, headersOf(copy[JOB_HEADERS])))
     if (slot < 0) return
     this.#proven?.add(number)
+    // The row that finishes a job has its result or error. So that one is lost, and this one is only about its notice.
+    if (note === undefined && (state === DONE || state === FAILED) && table.stateOf(slot) !== state) return
     table.setState(slot, state, crashes, timeMs)
     if (durationMs !== undefined) table.setDurationMs(slot, durationMs)
     table.setInt(slot, TRIES, tries)
