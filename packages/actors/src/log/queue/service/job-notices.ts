@@ -61,12 +61,14 @@ export class JobNotices {
   advance(hooks: number, mayDeliver: boolean, nowMs: number): void {
     const { state } = this.#store
     this.#mayDeliver = mayDeliver
-    for (let index = 0; index < HOOKED.length && state.hooks !== 0; index++) {
+    let wanted = state.hooks
+    for (let index = 0; index < HOOKED.length && wanted !== 0; index++) {
       const hook = hookOf(HOOKED[index])
       if (hooks & hook) continue
       this.#wantedMs[index] = Math.min(this.#wantedMs[index], nowMs + HOOK_GRACE_MS)
-      if (nowMs >= this.#wantedMs[index]) state.setHooks(state.hooks & ~hook)
+      if (nowMs >= this.#wantedMs[index]) wanted &= ~hook
     }
+    state.setHooks(wanted)
     for (const [job, hold] of this.#holds) {
       if (hold.untilMs <= nowMs) this.#giveBack(job)
       else if (hold.untilMs <= nowMs + CONFIRM_MS) break

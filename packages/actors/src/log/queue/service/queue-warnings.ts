@@ -58,7 +58,7 @@ export class QueueWarnings {
     if (hasDroppedNotice && !this.#hasWarnedOfNotice) {
       this.#hasWarnedOfNotice = true
       this.#warn(
-        `queue ${this.#topic} has given up calling onFailed for a job, because the disk is full, or the hook is too far behind or keeps ending its worker; make the hook quick, and check the workers' output`,
+        `queue ${this.#topic} has given up calling onFailed for a job, because the disk is full, no worker has the hook, or it is too far behind or keeps ending its worker; make the hook quick, and check the workers' output`,
       )
     }
   }
