@@ -2,6 +2,9 @@
 
 import { describe, expect, test } from 'vitest'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
+import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { below, randomOf } from '../../../core/test/support/random.js'
+import type { Added } from './memory-log.js'
 import { EAGER, jobsOf, Script } from './script.js'
 import { TARGET } from './service-world.js'
 
@@ -47,6 +50,56 @@ describe.for([
     expect(await idsOf(world)).toEqual(['before', 'revived', 'after'])
   })
 
+  test("a replacement that is due keeps its predecessor's place, unless it is for another line", async () => {
+    const world = new Script(EAGER)
+    const add = async (job: Added): Promise<void> => {
+      await world.clock.pass(10)
+      world.add(job)
+    }
+    for (const id of ['first', 'replaced', 'postponed', 'lowered', 'due']) await add({ id })
+    await add({ id: 'replaced', replace: true })
+    await add({ id: 'postponed', replace: true, dueAt: world.clock.dateMs() + 15 })
+    await add({ id: 'low', priority: -1 })
+    await add({ id: 'lowered', replace: true, priority: -1 })
+    await add({ id: 'last' })
+    await add({ id: 'due', replace: true, dueAt: 0 })
+    await add({ id: 'replaced', replace: true })
+    await world.counts()
+    await disturb(world)
+    expect(await idsOf(world)).toEqual(['first', 'replaced', 'due', 'postponed', 'last', 'low', 'lowered'])
+  })
+
+  test.for([undefined, 5])('replacements keep their places among jobs of one millisecond, due in %s ms', async (ms) => {
+    const world = new Script(EAGER)
+    const dueAt = ms && world.clock.dateMs() + ms
+    const ids = ['a', 'b', 'c', 'd', 'e']
+    world.add(...ids.map((id) => ({ id, dueAt })))
+    await world.clock.pass(10)
+    for (const id of ['d', 'b', 'd']) world.add({ id, replace: true })
+    await world.counts()
+    await disturb(world)
+    expect(await idsOf(world)).toEqual(ids)
+  })
+
+  test('a replacement that returns from its worker keeps that place', async () => {
+    const world = new Script(EAGER)
+    world.add({ id: 'replaced' })
+    await world.clock.pass(10)
+    world.add({ id: 'other' }, { id: 'replaced', replace: true })
+    await world.report(await world.take(), 'release')
+    await disturb(world)
+    expect(await idsOf(world)).toEqual(['replaced', 'other'])
+  })
+
+  test("a sender's fast clock does not delay the replacement of its job", async () => {
+    const world = new Script(EAGER)
+    world.log.addJobs([{ id: 'job' }], world.clock.dateMs() + 900_000)
+    world.add({ id: 'job', replace: true })
+    await world.counts()
+    await disturb(world)
+    expect(await idsOf(world)).toEqual(['job'])
+  })
+
   test("jobs without a delay keep the log's order, whatever their senders' clocks say", async () => {
     const world = new Script(EAGER)
     for (const [id, skewMs] of Object.entries({ ahead: 900_000, right: 0, behind: -900_000 }))
@@ -83,4 +136,39 @@ test("a sender's fast clock delays no job that is due", async () => {
   const world = new Script()
   world.log.addJobs([{ id: 'job', dueAt: world.clock.dateMs() }], world.clock.dateMs() + 900_000)
   expect(await idsOf(world)).toEqual(['job'])
+})
+
+test.for([undefined, 'own'])('a job of tenant %s runs, although it is replaced before each start', async (tenant) => {
+  const world = new Script()
+  const others = jobsOf(4).map((job) => ({ ...job, tenant: tenant && job.id }))
+  world.add(...others.slice(0, 2), { id: 'replaced', tenant }, ...others.slice(2))
+  const started: string[] = []
+  while (started.length < 3) {
+    world.add({ id: 'replaced', tenant, replace: true })
+    const grants = await world.take()
+    started.push(grants[0][3]![0])
+    await world.report(grants, 'done')
+  }
+  expect(started).toEqual(['job 0', 'job 1', 'replaced'])
+})
+
+test('a successor has the order of its predecessor, whatever was replaced', async () => {
+  const orderAfter = async (seed: number, hasTakeovers: boolean): Promise<string[]> => {
+    const [world, random] = [new Script(EAGER), randomOf(seed)]
+    const beganMs = world.clock.dateMs()
+    for (let step = 1; step <= 20; step++) {
+      for (let left = below(random, 5); left > 0; left--) {
+        const dueAt = random() < 0.3 ? world.clock.dateMs() + 500 + 1000 * below(random, 3) : undefined
+        world.add({ id: `job ${below(random, 15)}`, replace: true, dueAt, input: '.'.repeat(below(random, 2000)) })
+      }
+      await world.counts()
+      await world.clock.pass(beganMs + 1000 * step - world.clock.dateMs())
+      if (random() < 0.3 && hasTakeovers) world.crash()
+    }
+    return idsOf(world)
+  }
+  const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'queue/order' }, async (seed) =>
+    expect(await orderAfter(seed, true)).toEqual(await orderAfter(seed, false)),
+  )
+  expect(failed).toEqual([])
 })

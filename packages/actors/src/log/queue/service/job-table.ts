@@ -92,7 +92,7 @@ const PAST_MS = 1000
 export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
   dueMs !== undefined && dueMs < timestampMs - PAST_MS
 
-/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last four. */
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last five, nor 0.8.0 the last. */
 export type TablePart = [
   rows: Uint8Array,
   tenants: [index: number, name: string][],
@@ -100,6 +100,7 @@ export type TablePart = [
   schedules?: [job: number, schedule: string][],
   origins?: [job: number, origin: number][],
   saving?: number[],
+  places?: [job: number, place: number][],
 ]
 
 /** Spreads consecutive numbers evenly. */
@@ -121,6 +122,11 @@ export class JobList {
   prepend(table: JobTable, slot: number): void {
     this.#link(table, slot, this.first)
     this.#link(table, -1, slot)
+  }
+
+  insertAfter(table: JobTable, previous: number, slot: number): void {
+    this.#link(table, slot, table.int(previous, NEXT))
+    this.#link(table, previous, slot)
   }
 
   remove(table: JobTable, slot: number): void {
@@ -157,6 +163,8 @@ export class JobTable {
   readonly schedules = new Map<number, string>()
   /** The numbers of the jobs whose notes have a saved state. No other job's note is read when it starts or fails. */
   readonly saving = new Set<number>()
+  /** By job number: see `placeOf`. A done job has none. */
+  readonly places = new Map<number, number>()
   /** By job number: see `NewJob.origin`. */
   readonly #origins = new Map<number, number>()
   size = 0
@@ -209,6 +217,12 @@ export class JobTable {
     return (this.int(slot, FLAGS) >> 8) & 0xff
   }
 
+  /** What orders the job among the others: its number, or the place of the waiting job that it has replaced. */
+  placeOf(slot: number): number {
+    const job = this.double(slot, NUMBER)
+    return this.places.size === 0 ? job : (this.places.get(job) ?? job)
+  }
+
   priorityOf(slot: number): number {
     return this.int(slot, FLAGS) >> 16
   }
@@ -216,6 +230,7 @@ export class JobTable {
   setState(slot: number, state: number, crashes: number, timeMs: number): void {
     const before = this.stateOf(slot)
     if (state === DONE && this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
+    if (state === DONE && this.places.size > 0) this.places.delete(this.double(slot, NUMBER))
     if (state < DONE) this.setDurationMs(slot, undefined)
     else if (before === RUNNING) this.setDurationMs(slot, Math.max(timeMs - this.double(slot, TIME_MS), 0))
     this.setInt(slot, FLAGS, (this.priorityOf(slot) << 16) | (Math.min(crashes, 0xff) << 8) | state)
@@ -359,6 +374,7 @@ export class JobTable {
     if (state === RUNNING) this.leases.delete(this.double(slot, NUMBER))
     if (this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
     if (this.saving.size > 0) this.saving.delete(this.double(slot, NUMBER))
+    if (this.places.size > 0) this.places.delete(this.double(slot, NUMBER))
     if (this.#origins.size > 0) this.#origins.delete(this.double(slot, NUMBER))
     this.setDurationMs(slot, undefined)
     const index = this.int(slot, TENANT)
@@ -382,6 +398,7 @@ export class JobTable {
     const schedules: [number, string][] = []
     const origins: [number, number][] = []
     const saving: number[] = []
+    const places: [number, number][] = []
     const durations = new Float32Array(from < this.#durations.length ? rows.length / STORED_INTS : 0)
     let length = 0
     for (let slot = from; slot < end; slot++) {
@@ -395,6 +412,8 @@ export class JobTable {
       const origin = this.#origins.size === 0 ? undefined : this.#origins.get(this.double(slot, NUMBER))
       if (origin !== undefined) origins.push([this.double(slot, NUMBER), origin])
       if (this.saving.size > 0 && this.saving.has(this.double(slot, NUMBER))) saving.push(this.double(slot, NUMBER))
+      if (this.places.size > 0 && this.places.has(this.double(slot, NUMBER)))
+        places.push([this.double(slot, NUMBER), this.placeOf(slot)])
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
@@ -402,19 +421,21 @@ export class JobTable {
     }
     const part: TablePart = [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
     const hasDurations = durations.some((duration) => duration > 0)
-    if (hasDurations || schedules.length + origins.length + saving.length > 0)
+    if (hasDurations || schedules.length + origins.length + saving.length + places.length > 0)
       part.push(hasDurations ? new Uint8Array(durations.buffer, 0, (4 * length) / STORED_INTS) : null, schedules)
-    if (origins.length + saving.length > 0) part.push(origins)
-    if (saving.length > 0) part.push(saving)
+    if (origins.length + saving.length + places.length > 0) part.push(origins)
+    if (saving.length + places.length > 0) part.push(saving)
+    if (places.length > 0) part.push(places)
     return part
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
-  load([bytes, tenants, durations, schedules = [], origins = [], saving = []]: TablePart): void {
+  load([bytes, tenants, durations, schedules = [], origins = [], saving = [], places = []]: TablePart): void {
     const floats = durations && new DataView(durations.buffer, durations.byteOffset, durations.length)
     for (const [job, schedule] of schedules) this.schedules.set(job, schedule)
     for (const [job, origin] of origins) this.#origins.set(job, origin)
     for (const job of saving) this.saving.add(job)
+    for (const [job, place] of places) this.places.set(job, place)
     const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
     for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {
