@@ -2,6 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, listenConsole, Walrus } from 'walrus-log'
+import { jobLine, jobLines } from '#command/on-call/queue-text.js'
 import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { openLog, startOutage, startQueue } from '../../console/test/support/logs.js'
@@ -165,6 +166,32 @@ test('it groups failed jobs, lists them in short lines and pages, and retries th
   expect(await text('queue remove mails mail-5')).toBe('Removed job mail-5 of mails\n')
   expect(await json('queue retry mails --all')).toMatchObject({ retried: 3 })
   expect((await json('queue describe mails')).counts).toMatchObject({ waiting: 11, failed: 0 })
+})
+
+test('it shows why a suspect waits, and ends delays only if asked to', async () => {
+  const dir = temporaryDirectory()
+  const application = await Walrus.open(dir, { shared: true })
+  onTestFinished(() => application.close())
+  const queue = await application.queue('q')
+  const { run, text, json } = commandsOn('--dir', dir)
+  const worker = queue.work(() => Promise.reject(new Error('down')), { retryMs: [86_400_000] })
+  await queue.addAll(['a', 'b', 'c', 'd'].map((id) => ({ id, input: id })))
+  await expect.poll(() => queue.counts()).toMatchObject({ delayed: 4 })
+  await worker.close()
+  expect(await run('queue retry q a')).toMatchObject({ code: 1, stderr: expect.stringContaining('add --delayed') })
+  expect(await text('queue retry q a --delayed')).toBe('Job a of q is due now\n')
+  expect(await run('queue retry q a --delayed')).toMatchObject({ code: 1, stderr: 'q has no delayed job a\n' })
+  expect(await json('queue run q b')).toMatchObject({ retried: true })
+  for (const choice of ['', ' --group a']) expect((await run(`queue retry q --delayed${choice}`)).code).toBe(2)
+  expect((await run('queue retry q --delayed --error typo')).code).toBe(1)
+  expect(await text('queue retry q --delayed --all')).toBe('Retried 2 delayed jobs in q\n')
+  expect(await queue.counts()).toMatchObject({ waiting: 4, delayed: 0 })
+
+  const suspect = { ...(await json('queue get q a')).job, crashes: 2, isSuspect: true }
+  expect(jobLines({ ...suspect, state: 'delayed', dueAt: 0 }, { dir } as never).join('\n')).toMatch(
+    /^crashes +2 in a row, so it is a suspect, and is delayed until 1970/m,
+  )
+  expect(jobLine(suspect, {} as never)).toContain('attempts 1  crashes 2 (suspect)')
 })
 
 test('on a closed log, it changes queues, reports what it did not do, and creates nothing', async () => {

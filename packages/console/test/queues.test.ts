@@ -148,6 +148,8 @@ test('no operation creates a queue, and a read-only console changes none', async
     retryJob: { id: 'a' },
     retryJobs: { end: 1, countedAt: 1 },
     retryAllJobs: {},
+    retryDelayedJob: { id: 'a' },
+    retryDelayedJobs: {},
     removeJob: { id: 'a' },
     pauseQueue: { isPaused: true },
     clearQueue: { state: 'waiting' },
@@ -299,6 +301,25 @@ describe.skipIf(!hasChromium)('the page', () => {
     await visit(page, `queue?topic=${queue}&state=delayed`)
     await row(page, 'Delayed jobs', 'long').getByRole('link', { name: 'long' }).click()
     await shows(page.getByRole('region', { name: 'Saved state' }), '"row": 7')
+  })
+
+  test("shows a suspect's crashes, and ends the delay of one job or of all that have failed", async () => {
+    const { walrus } = await openLog()
+    const queue = await walrus.queue('mails')
+    const worker = queue.work(() => Promise.reject(new Error('down')), { retryMs: [DAY_MS] })
+    await queue.addAll([{ input: 1 }, { input: 2 }, { id: 'later', input: 3, afterMs: DAY_MS }])
+    await expect.poll(() => queue.counts()).toMatchObject({ delayed: 3 })
+    await worker.close()
+    const page = await open((await openConsole(walrus)).url)
+    await visit(page, 'queue?topic=mails&state=delayed')
+    await act(page, 'Retry now', 'keep their times', 'Made 2 jobs due.')
+    const sent = { ...(await queue.sent('later'))!, crashes: 2 }
+    const spy = vi.spyOn(Object.getPrototypeOf(queue), 'sent').mockResolvedValue(sent)
+    onTestFinished(() => spy.mockRestore())
+    await visit(page, 'job?topic=mails&id=later')
+    await shows(page, /Crashes\s+2 in a row, so it is a suspect, and is delayed.*Due/s)
+    await act(page, 'Run now', 'may end its worker again', 'The job is due now.')
+    expect(await queue.counts()).toMatchObject({ waiting: 3, delayed: 0 })
   })
 
   test('leads from the overview to a failed job, and retries, cancels, pauses and clears', async () => {

@@ -32,6 +32,8 @@ const ACTIONS = [
     'retryJob',
     'retryJobs',
     'retryAllJobs',
+    'retryDelayedJob',
+    'retryDelayedJobs',
     'removeJob',
     'pauseQueue',
     'clearQueue',

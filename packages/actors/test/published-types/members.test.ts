@@ -147,6 +147,8 @@ const calls: Record<string, (unset: object) => unknown> = {
   WorkOptions: async (unset) => (await logOf().queue(newName())).work(() => {}, unset).close(),
   ReplaceOptions: async (unset) => (await logOf().queue(newName())).add(1, unset),
   JobsOptions: async (unset) => (await logOf().queue(newName())).retryAll(unset),
+  RetryJobOptions: async (unset) => (await logOf().queue(newName())).retry('job', unset),
+  'JobQueue.retryAll(options)': async (unset) => (await logOf().queue(newName())).retryAll(unset),
   'NonRetryableError(options)': (unset) => new NonRetryableError('no', unset),
   ListJobsOptions: async (unset) => (await logOf().queue(newName())).list('waiting', unset),
   StopOptions: async (unset) => (await topicOf()).consumer('group').close(unset),

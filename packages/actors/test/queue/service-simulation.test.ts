@@ -15,6 +15,7 @@ const EFFECTS = [
   '(full index)',
   '(lost job)',
   '(timed out)',
+  '(ended delay)',
 ]
 
 async function check(mode: Mode, seeds: number, expected: string[]): Promise<void> {

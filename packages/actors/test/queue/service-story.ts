@@ -385,7 +385,13 @@ export class ServiceStory implements Stage {
       const sent = await this.#ask({ op: 'get', id })
       if (sent?.state === 'failed' || sent?.state === 'cancelled')
         await this.#ask({ op: 'retry', id, job: sent.job, timeMs: sent.timeMs })
+      else if (sent?.state === 'delayed') await this.#endDelays([sent])
     }
+  }
+
+  async #endDelays(jobs: SentJob[]): Promise<void> {
+    if (await this.#ask({ op: 'retryDelayed', jobs: jobs.map(({ job, timeMs }) => [job, timeMs]) }))
+      this.#count('(ended delay)')
   }
 
   #inflict(): void {
@@ -531,9 +537,14 @@ export class ServiceStory implements Stage {
     await this.#pass(REPEAT_MS_MAX + 1000)
     const settings = { isPaused: false, ...(this.#jobsMax !== undefined && { keepMax: 4 }) }
     await this.#settled({ op: 'configure', settings })
-    // No request helps the service meanwhile.
+    // No request helps the service meanwhile, except with suspects that are far from due.
     const isDone = async (): Promise<boolean> => {
       const reader = this.#isDamaged ? undefined : this.#reader
+      const list = { op: 'list', state: 'delayed', limit: 10_000, after: null } as const
+      const delayed = (await (reader?.handle({ ...TARGET, ...list }, clock.dateMs()) ??
+        this.#settled(list))) as SentJob[]
+      const suspects = delayed.filter(({ crashes, timeMs }) => crashes && timeMs > clock.dateMs() + SETTLE_MS_MAX / 10)
+      if (suspects.length > 0) void this.#endDelays(suspects)
       const { counts } = (await (reader?.handle({ ...TARGET, op: 'counts' }, this.#model.dateMsMax) ??
         this.#settled({ op: 'counts' }))) as SentCounts
       return counts[0] + counts[1] + counts[2] === 0

@@ -157,6 +157,24 @@ describe.each<[string, Play<Stage>]>([
     expect(await queue.retryCounted({}, seen, nowMs)).toBe(6)
   })
 
+  story('with delayed, retry ends any delay, and retryAll only those after a failure', async ({ queue, until }) => {
+    const [dayMs, delayed] = [86_400_000, true]
+    queue.work((input, { attempt }) => (attempt === 1 && input !== 'later' ? fail(input) : attempt), {
+      retryMs: [dayMs],
+    })
+    await queue.addAll(['a', 'b', 'c', 'd'].map((id) => ({ id, input: `${id}!`, tenant: id })))
+    await queue.add('later', { id: 'later', afterMs: dayMs })
+    await until(async () => (await queue.counts()).delayed === 5)
+    expect([await queue.retry('a'), await queue.retryAll()]).toEqual([false, 0])
+    expect([await queue.retry('a', { delayed }), await queue.result('a')]).toEqual([true, 2])
+    expect([await queue.retry('a', { delayed }), await queue.retry('none', { delayed })]).toEqual([false, false])
+    for (const [id, filter] of Object.entries({ c: { tenant: 'c' }, d: { error: 'd!' }, b: {} }))
+      expect([await queue.retryAll({ ...filter, delayed }), await queue.result(id)]).toEqual([1, 2])
+    expect([await queue.retry('later', { delayed }), await queue.result('later')]).toEqual([true, 1])
+    for (const call of [() => queue.retry('a', { delayed: 1 as never }), () => queue.retryAll({ delayed: 1 as never })])
+      await expect(call()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
   story('jobs yields each job once, while the loop retries, removes or replaces them', async ({ queue, until }) => {
     const worker = queue.work(fail, { parallel: 10, onFailed() {} })
     await queue.addAll(range(9).map((input) => ({ id: `j${input}`, input, tenant: `t${input % 3}` })))

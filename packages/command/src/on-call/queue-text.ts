@@ -76,7 +76,8 @@ export function jobLine(job: ShownJob, { columns = COLUMNS_DEFAULT }: Output, is
   const { id, attempts, error, finishedAt, startedAt, dueAt, addedAt } = job
   const head = printable(`${id}  ${timeText(finishedAt ?? startedAt ?? dueAt ?? addedAt)}  attempts ${attempts}  `)
   const remark = job.isCancelling ? CANCELLING : isFull ? error : error && firstLine(error)
-  const rest = `${remark === undefined ? '' : `(${remark})  `}${inputText(job)}`
+  const crashes = job.crashes === undefined ? '' : `crashes ${job.crashes}${job.isSuspect ? ' (suspect)' : ''}  `
+  const rest = `${crashes}${remark === undefined ? '' : `(${remark})  `}${inputText(job)}`
   return head + fitToLine(rest, { isTerminal: !isFull, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
 }
 
@@ -96,11 +97,19 @@ export function failuresLines({ count: all, groups }: QueueFailures, limit: numb
   ]
 }
 
+/** Why the job is held back, and until when. */
+function suspicionOf({ state, isSuspect, dueAt }: ShownJob): string {
+  if (!isSuspect) return ''
+  if (dueAt !== undefined) return `, so it is a suspect, and is delayed until ${timeToSecond(dueAt)}`
+  return state === 'waiting' ? ', so it is a suspect; a thread starts one of those at a time' : ', so it is a suspect'
+}
+
 export function jobLines(job: ShownJob, place: Place): string[] {
   const { id, state, attempts, tenant, priority, progress, saved, result, error, stack, durationMs } = job
   const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : timeText(ms))
   const facts = {
     ...{ id, state: job.isCancelling ? `${state} (${CANCELLING})` : state, error, attempts },
+    crashes: job.crashes && `${job.crashes} in a row${suspicionOf(job)}`,
     ...{ duration: durationMs === undefined ? undefined : durationText(durationMs), tenant, priority },
     ...{ added: time(job.addedAt), due: time(job.dueAt), started: time(job.startedAt), finished: time(job.finishedAt) },
     ...{ input: inputText(job), progress: progress && shownText(progress) },

@@ -19,6 +19,7 @@ interface Options extends CommonOptions {
   after?: number
   full?: boolean
   all?: boolean
+  delayed?: boolean
   group?: string
   error?: string
 }
@@ -133,10 +134,16 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
       return failed(json, `${queue} has no unfinished job ${id}`)
     },
   )
+  const runNow = async (options: Options, queue: string, id: string): Promise<Answer> => {
+    const json = { queue, id, ...(await perform('retryDelayedJob', { queue, id }, options, opening)) }
+    if (json.retried) return { json, lines: [printable(`Job ${id} of ${queue} is due now`)] }
+    return failed(json, `${queue} has no delayed job ${id}`)
+  }
+  add('run', "make a delayed job due now; the same as 'retry --delayed' with an id", JOB, runNow)
   const retried = [QUEUE, new Argument('[id]', ID_HELP)]
   const retry = add(
     'retry',
-    'give one job, or many failed jobs, all their attempts again',
+    'give one job, or many failed jobs, all their attempts again, or end the delays of delayed ones',
     retried,
     async (options, queue, id?: string) => {
       if (
@@ -145,12 +152,19 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
       )
         retry.error('error: name one job by its id, or choose failed jobs with --all, --group, --error or --tenant')
       if (id === undefined) return retryMany(queue, options, opening)
+      if (options.delayed) return runNow(options, queue, id)
       const json = { queue, id, ...(await perform('retryJob', { queue, id }, options, opening)) }
       if (json.retried) return { json, lines: [printable(`Job ${id} of ${queue} is waiting again`)] }
-      return failed(json, `${queue} has no failed or cancelled job ${id}`)
+      return failed(json, `${queue} has no failed or cancelled job ${id}; for a delayed one, add --delayed`)
     },
   )
     .addOption(new Option('--all', 'all failed jobs').conflicts(['group', 'error']))
+    .addOption(
+      new Option(
+        '--delayed',
+        'make delayed jobs due now instead; without an id, only suspects and those with a failed attempt',
+      ).conflicts('group'),
+    )
     .addOption(groupOption())
     .option(
       '--error <text>',
@@ -197,14 +211,15 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
 async function retryMany(queue: string, options: Options, opening: OpenLogOptions): Promise<Answer> {
   const { group, error, tenant } = options
   let retried = 0
-  if (group === undefined) ({ retried } = await perform('retryAllJobs', { queue, error, tenant }, options, opening))
+  const name = options.delayed ? 'retryDelayedJobs' : 'retryAllJobs'
+  if (group === undefined) ({ retried } = await perform(name, { queue, error, tenant }, options, opening))
   else {
     const named = await groupNamed(queue, options, opening)
     if (named !== undefined) ({ retried } = await perform('retryJobs', { queue, tenant, ...named }, options, opening))
   }
   const json = { queue, tenant, group, error, retried }
   if (retried === 0 && !options.all) return failed(json, noMatch(queue, options))
-  return { json, lines: [`Retried ${counted(retried, 'failed job')}${ofTenant(options)} in ${queue}`] }
+  return { json, lines: [`Retried ${counted(retried, chosenOf(options))}${ofTenant(options)} in ${queue}`] }
 }
 
 const groupOption = (): Option =>
@@ -221,8 +236,10 @@ async function groupNamed(
   return named && { pattern: named.pattern, end, countedAt }
 }
 
+const chosenOf = ({ delayed }: Options): string => (delayed ? 'delayed job' : 'failed job')
+
 const noMatch = (queue: string, options: Options): string =>
-  `no failed job${ofTenant(options)} in ${queue} matches${options.error?.includes('…') ? '; for a group, use --group' : ''}`
+  `no ${chosenOf(options)}${ofTenant(options)} in ${queue} matches${options.error?.includes('…') ? '; for a group, use --group' : ''}`
 
 /** An unset shell variable must not select every job. */
 function parseSearched(text: string): string {

@@ -54,7 +54,20 @@ export const JobLink = ({ topic, text }: { topic: string; text: string }): JSX.E
 const processOf = ({ host, pid }: { host: string | null; pid: number | null }): string =>
   host === null || pid === null ? 'an unknown process' : ownerName({ member: { host, pid } })
 
-export function JobActions({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element | null {
+/** Why the job is held back, and until when. */
+function suspicionOf({ state, isSuspect }: ShownJob): string {
+  if (!isSuspect) return ''
+  if (state === 'delayed') return ', so it is a suspect, and is delayed until it is due'
+  return state === 'waiting' ? ', so it is a suspect; a thread starts one of those at a time' : ', so it is a suspect'
+}
+
+export function JobActions({
+  topic,
+  job: { id, state, isSuspect },
+}: {
+  topic: string
+  job: ShownJob
+}): JSX.Element | null {
   if (state === 'done') return null
   const name = (
     <strong>
@@ -80,18 +93,46 @@ export function JobActions({ topic, job: { id, state } }: { topic: string; job: 
         ? 'The job is cancelled.'
         : 'The job has already finished, or was removed.',
   }
+  const running = {
+    effect: (
+      <p>
+        The job {name} will be due now, and keeps its attempts.
+        {isSuspect && ' It is a suspect, and may end its worker again.'}
+      </p>
+    ),
+    run: async () =>
+      (await call('retryDelayedJob', { queue: topic, id })).retried
+        ? 'The job is due now.'
+        : 'The job is no longer delayed.',
+  }
   return state === 'failed' || state === 'cancelled' ? (
     <Action label="Retry" title="Retry this job?" topic={topic} plan={() => retrying} />
   ) : (
-    <Action
-      label="Cancel job"
-      dismissLabel="Keep job"
-      title="Cancel this job?"
-      topic={topic}
-      isDestructive
-      plan={() => cancelling}
-    />
+    <span class="actions">
+      {state === 'delayed' && <Action label="Run now" title="Run this job now?" topic={topic} plan={() => running} />}
+      <Action
+        label="Cancel job"
+        dismissLabel="Keep job"
+        title="Cancel this job?"
+        topic={topic}
+        isDestructive
+        plan={() => cancelling}
+      />
+    </span>
   )
+}
+
+function RetryDelayedAction({ topic, tenant }: Listing): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        All delayed jobs of {tenant === undefined ? topic : 'this tenant'} that have a failed attempt or are suspects
+        will be due now. Jobs that were only added for later, or postponed, keep their times.
+      </p>
+    ),
+    run: async () => `Made ${counted((await call('retryDelayedJobs', { queue: topic, tenant })).retried, 'job')} due.`,
+  }
+  return <Action label="Retry now" title="Retry the delayed jobs now?" topic={topic} plan={() => plan} />
 }
 
 function RemoveAction({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element {
@@ -190,6 +231,7 @@ function Jobs(listing: Listing): JSX.Element {
       aside={
         <span class="actions">
           {!isComplete && `${STATES[state][1] === 'Finished' ? 'newest' : 'oldest'} first`}
+          {state === 'delayed' && Boolean(loaded.value?.jobs.length) && <RetryDelayedAction {...listing} />}
           {all > 0 && state !== 'running' && (
             <Action
               label="Clear"
@@ -230,6 +272,9 @@ function Jobs(listing: Listing): JSX.Element {
               count(job.attempts),
               <span key="input" class="stack">
                 {job.isCancelling && <Badge tone="warning">{CANCELLING}</Badge>}
+                {job.crashes && (
+                  <Badge tone="warning">{`${job.isSuspect ? 'suspect after ' : ''}${job.crashes} ${job.crashes === 1 ? 'crash' : 'crashes'}`}</Badge>
+                )}
                 <JobPreview job={job} />
               </span>,
               <JobActions key="actions" topic={topic} job={job} />,
@@ -422,6 +467,7 @@ function Job({ job }: { job: ShownJob }): JSX.Element {
               </Badge>,
             ],
             ['Attempts', count(attempts)],
+            ['Crashes', job.crashes !== undefined && `${job.crashes} in a row${suspicionOf(job)}`],
             [
               'Duration',
               durationMs !== undefined &&

@@ -182,6 +182,16 @@ export const QUEUE_OPERATIONS = {
       retried: await (await existingQueue(walrus, queue)).retryAll({ ...choice, signal }).catch(explainOldService),
     }),
   ),
+  retryDelayedJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
+    retried: await (await existingQueue(walrus, queue)).retry(id, { delayed: true, signal }),
+  })),
+  retryDelayedJobs: operation(
+    CHANGE,
+    { queue: text, error: optionalText, tenant: optionalText },
+    async ({ walrus, signal }, { queue, ...choice }) => ({
+      retried: await (await existingQueue(walrus, queue)).retryAll({ ...choice, delayed: true, signal }),
+    }),
+  ),
   removeJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
     removed: await (await existingQueue(walrus, queue)).remove(id, { signal }),
   })),

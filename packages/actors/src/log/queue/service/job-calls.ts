@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { retryablePage } from './failed-jobs.js'
-import { CANCELLED, DONE, FAILED, hashOfId, NUMBER, RUNNING, TIME_MS } from './job-table.js'
+import { CANCELLED, DELAYED, DONE, FAILED, hashOfId, NUMBER, RUNNING, TIME_MS } from './job-table.js'
 import type { QueueStore } from './queue-store.js'
 import type { QueueViews } from './queue-views.js'
 import { noRoomError } from './queue-warnings.js'
@@ -9,6 +9,8 @@ import type { ResultWaits } from './result-waits.js'
 import { savedBytesOf } from './saved-states.js'
 
 const NEVER = Number.POSITIVE_INFINITY
+/** About what a row without a note takes. */
+const ROW_BYTES = 32
 
 /** Makes an answer once the turn's entry is durable. */
 export type Answering = (views: QueueViews) => unknown
@@ -91,6 +93,19 @@ export class JobCalls {
     } catch (error) {
       return this.#reject(call, error)
     }
+  }
+
+  retryDelayed(call: Call<'retryDelayed'>, nowMs: number): Answering | undefined {
+    const { state, room } = this.#store
+    const { table } = state
+    const slots = new Set<number>()
+    for (const [job, timeMs] of call.request.jobs) {
+      const slot = table.slotOf(job)
+      if (slot >= 0 && table.stateOf(slot) === DELAYED && table.double(slot, TIME_MS) === timeMs) slots.add(slot)
+    }
+    if (!room.spend(slots.size * ROW_BYTES)) return this.#reject(call, noRoomError(this.#topic))
+    state.endDelays(slots, nowMs)
+    return () => slots.size
   }
 
   #cancel(slot: number, nowMs: number): boolean {

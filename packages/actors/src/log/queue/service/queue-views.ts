@@ -2,6 +2,7 @@
 
 import { Heap, systemErrorCode } from '@walrus-log/core'
 import {
+  crashesIn,
   JOB_STATES,
   type JobNote,
   type JobRecord,
@@ -102,6 +103,8 @@ export class QueueViews {
       isCancelling: table.leases.get(job)?.isCancelled === true,
     }
     if (Array.isArray(note) && note[NOTE_SAVED] !== undefined) sent.saved = new Uint8Array(note[NOTE_SAVED])
+    const crashes = state < DONE ? crashesIn(table.crashesOf(slot)) : 0
+    if (crashes > 0) sent.crashes = crashes
     if (state === RUNNING && table.hasLostId(slot)) sent.isSuperseded = true
     const durationMs = record === null ? undefined : table.durationMsOf(slot)
     if (durationMs !== undefined) sent.durationMs = durationMs
