@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JobInfo, NonRetryableError, withTestKit } from '#actors/index.js'
 import { ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
 import { groupOf } from '#actors/log/queue/service/error-groups.js'
-import { CONFIRM_MS, DELIVERIES_MAX, HOOK_GRACE_MS } from '#actors/log/queue/service/job-notices.js'
+import { CONFIRM_MS, DELIVERIES_MAX } from '#actors/log/queue/service/job-notices.js'
 import { expectRefusal, openInlineLog, openLog, temporaryDirectory, untilPasses } from '../log/fixture.js'
 import { grantsOf, never, ServiceWorld } from './service-world.js'
 
@@ -166,11 +166,11 @@ describe('the service', () => {
   })
 
   test.each([
-    [HOOK_GRACE_MS - 1000, ['a']],
-    [HOOK_GRACE_MS + 1000, []],
-  ])('keeps the notice of an expired job for a while without a hook: %i ms', async (ms, ids) => {
+    [6.9, ['a']],
+    [7.1, []],
+  ])('keeps the notice of an expired job for a week without a hook: %f days', async (days, ids) => {
     const world = await failed('a')
-    await world.clock.pass(ms)
+    await world.clock.pass(days * 86_400_000)
     expect(await noticed(world, 2)).toEqual(ids)
   })
 
