@@ -112,14 +112,12 @@ export class QueueReplay {
       replay.#proven = proven
       await replay.follow(end)
       replay.#requeueUnleased()
-      return replay
+      return replay.#after(replay.damage, end)
     }
     const start = Math.max(head.cleanedTo, first)
     const replay = await replayFrom(Math.max(head.replayFrom, start))
     // The damage may have hit the checkpoint. Each job has its record or a copy after `start`, so the whole log can do without it.
-    if (replay.damage.length === 0) return replay
-    const whole = await replayFrom(start, new Set())
-    return whole.#after(whole.damage, end)
+    return replay.damage.length > 0 ? replayFrom(start, new Set()) : replay
   }
 
   /** Sets `replacing` for the records below `end`. If the last entry's count is right, no damage before it has hit a removal. */
