@@ -29,7 +29,7 @@ export const NEEDS = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'builds of releases': below('test/released', 'busy-queue queues revised-jobs shared upgrade wal'),
+  'builds of releases': below('test/released', 'busy-queue delayed-jobs queues revised-jobs shared upgrade wal'),
 }
 
 /** @type {Record<Tier, string[]>} */
