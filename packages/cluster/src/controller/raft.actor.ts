@@ -24,7 +24,7 @@ export interface RaftPeer {
   compact(index: number, data: Uint8Array): void
   /** Reports that a node's process has exited. If it was the Raft leader, the election need not wait for a timeout. */
   miss(node: number): void
-  /** Sets disk space aside, or replaces what has been used of it, so that a queue's trims commit on full disks. */
+  /** Sets disk space aside, or replaces what has been used of it, so that trims commit on full disks. */
   fillReserve(): void
   status(): RaftStatus
 }

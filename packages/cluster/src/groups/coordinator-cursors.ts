@@ -21,7 +21,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { type Machine, pause } from '../machine.js'
-import type { ReplicaProtocol, ReplicaStatus } from '../replication/replica-calls.js'
+import type { QueueEnd, ReplicaProtocol, ReplicaStatus } from '../replication/replica-calls.js'
 import { PIECE_BYTES } from '../replication/storage/replica-log.js'
 import { batchOf, visitRecords } from '../replication/values.js'
 
@@ -29,6 +29,12 @@ const APPEND_MS = 10_000
 const POLL_MS = 10
 /** The coordinator checks the log's length each time it has written this many commits. */
 const COMMITS_PER_CHECK = 1000
+/** On a full disk, the log must stay within its reserve. It is checked after this many commits. */
+const SHORT_COMMITS_PER_CHECK = 16
+/** It is then shortened once its new cursors take this share of the room. Their batches take about three times as much. */
+const SHORT_ROOM_SHARE = 1 / 8
+/** But it copies at most this many cursors for each new commit. */
+const COPIES_PER_COMMIT = 8
 
 /** Identifies the node's request that caused a `GET` commit, and gives the offset of that request's first entry. Stored in the record's key. */
 export interface GetReceipt {
@@ -72,6 +78,10 @@ export class CoordinatorCursors implements Cursors {
   #shortenAt = 0
   /** The bytes of cursors read since the log was last shortened, excluding the cursors that the shortening copied forward. */
   #readBytes = 0
+  /** What is left of the log's reserve on a full disk. Infinite while the disk has room. */
+  #roomBytes = Number.POSITIVE_INFINITY
+  /** Where the last shortening's copies would end if no commit had come between them. */
+  #copiedTo = 0
   /** Serializes `catchUp` and `shorten`. */
   readonly #inOrder = inOrder()
 
@@ -99,7 +109,26 @@ export class CoordinatorCursors implements Cursors {
       await pause(machine, backoffMs(retries, POLL_MS, APPEND_MS))
     await cursors.catchUp()
     cursors.#shortenAt = first + cursors.#commitsMax
+    cursors.#watchRoom().catch(ignore)
     return cursors
+  }
+
+  /** Clients ask for a shortening only at the log's usual length. While the disk has room, this waits without a timer or a message. */
+  async #watchRoom(): Promise<void> {
+    const calls = this.#replica.ask.with({ timeoutMs: Number.POSITIVE_INFINITY })
+    for (let beyond: number | null = null; !this.isOver; ) {
+      const isShort = Number.isFinite(this.#roomBytes)
+      const end: number | QueueEnd | undefined = await calls.leaseEnd(this.#lease, beyond, isShort)
+      if (end === undefined) return
+      if (typeof end === 'number') {
+        this.#roomBytes = Number.POSITIVE_INFINITY
+        beyond = Number.MAX_SAFE_INTEGER
+      } else {
+        this.#roomBytes = end.roomBytes ?? Number.POSITIVE_INFINITY
+        beyond = end.next + SHORT_COMMITS_PER_CHECK
+        await this.shorten().catch(ignore)
+      }
+    }
   }
 
   async #status(): Promise<ReplicaStatus> {
@@ -216,13 +245,16 @@ export class CoordinatorCursors implements Cursors {
       )
       this.#readBytes = -copies.reduce((bytes, { length }) => bytes + length, 0)
       this.#replica.tell.forget(before)
-      this.#shortenAt = before + copies.length + this.#commitsMax
+      this.#copiedTo = before + copies.length
+      this.#shortenAt = this.#copiedTo + this.#commitsMax
       return this.#shortenAt
     })
   }
 
   get #isLong(): boolean {
-    return this.#readTo >= this.#shortenAt || this.#readBytes >= COMMIT_BYTES_MAX
+    if (this.#readTo >= this.#shortenAt || this.#readBytes >= COMMIT_BYTES_MAX) return true
+    const isWorthCopying = COPIES_PER_COMMIT * (this.#readTo - this.#copiedTo) > this.table.size
+    return isWorthCopying && this.#readBytes >= SHORT_ROOM_SHARE * this.#roomBytes
   }
 
   get #commitsMax(): number {

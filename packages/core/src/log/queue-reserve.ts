@@ -1,7 +1,8 @@
 // A queue frees space by writing: an entry records what has gone, and copies what is still needed, before the partition can be trimmed. So its
-// partition sets space aside for entries, and refuses jobs first.
+// partition sets space aside for entries, and refuses jobs first. The cursor log is shortened in the same way, and has only entries.
 
 import path from 'node:path'
+import { QUEUE_PRODUCER_ID } from '../format/layout.js'
 import { segmentFileName } from '../segment/segment-name.js'
 import { DiskReserve, RESERVE_FILE } from '../storage/disk-reserve.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -18,17 +19,22 @@ const RESERVE_PER_BYTE = 4
 /** On a full disk, a segment has this share of the reserve, because a trim leaves the last two. */
 const SEGMENT_SHARE = 1 / 16
 
+/** About 10,000 commits. It also holds the copies of all live cursors, and the commits that arrive until the originals are trimmed. */
+const CURSORS_BYTES = 2 * 1024 * 1024
+
 const inSteps = (bytes: number): number => Math.ceil(bytes / STEP_BYTES) * STEP_BYTES
 const wholeBytesOf = (logBytes: number): number => Math.min(inSteps(RESERVE_PER_BYTE * logBytes), RESERVE_BYTES_MAX)
 
 /**
- * Decides which batches a queue's partition accepts, and when it rolls. Owned by the partition's writer, which must write through `fs`.
+ * Decides which batches the partition of a queue or of the cursors accepts, and when it rolls. Owned by the partition's writer, which must write through `fs`.
  *
  * Invariant: a batch of jobs is admitted only if the reserve could pay for it, and still have `#wholeBytes`.
  */
 export class QueueReserve {
   readonly fs: DiskReserve
   readonly #directory: string
+  /** The size of the cursor log's reserve. That of a queue follows its log. */
+  #fixedBytes: number | undefined
   /** The partition's size when it was last measured, plus the jobs and a share of the entries that it has written while the disk had room. */
   #logBytes = 0
   /** The jobs that were admitted since the last write. */
@@ -44,8 +50,27 @@ export class QueueReserve {
     this.fs.onFull = () => this.#noteFull(0)
   }
 
+  /** The reserve of the cursor log. `sooner` lowers its size for simulations. */
+  static ofCursors(fs: FileSystem, directory: string, sooner?: (bytes: number) => number): QueueReserve {
+    const reserve = new QueueReserve(fs, directory)
+    const bytes = sooner?.(CURSORS_BYTES) ?? CURSORS_BYTES
+    reserve.#fixedBytes = bytes
+    // The appends that have filled the disk are still being tried, and would take what a trim frees.
+    reserve.fs.onRemoved = () => void (reserve.#neededBytes !== undefined && reserve.fs.fill(bytes))
+    return reserve
+  }
+
+  get isOfQueue(): boolean {
+    return this.#fixedBytes === undefined
+  }
+
+  /** Whether the reserve pays for this producer's batches. The others are jobs. */
+  isEntry(producerId: number): boolean {
+    return producerId === QUEUE_PRODUCER_ID || !this.isOfQueue
+  }
+
   get #wholeBytes(): number {
-    return wholeBytesOf(this.#logBytes)
+    return this.#fixedBytes ?? wholeBytesOf(this.#logBytes)
   }
 
   /** What is left for entries on a full disk; undefined while the disk has room. */
@@ -67,6 +92,7 @@ export class QueueReserve {
 
   /** Trimmed records need no reserve. Their segment may stay until more jobs have come, and a reserve for it would keep those out. */
   #measure(log: PartitionLog): void {
+    if (!this.isOfQueue) return
     this.#logBytes = log.positionWritten
     try {
       const { offsetFirst } = loadState(this.fs, this.#directory)
@@ -105,7 +131,10 @@ export class QueueReserve {
   /** Call when the staged batches have been written or dropped. */
   onWritten(): void {
     this.#stagedBytes = 0
-    if (this.#neededBytes !== undefined) this.fs.fill(this.#wholeBytes)
+    if (this.#neededBytes === undefined) return
+    // A queue learns from its next job that the disk has room again.
+    if (this.isOfQueue) this.fs.fill(this.#wholeBytes)
+    else this.#fill(this.#neededBytes)
   }
 
   /** Call when the disk may have room again, so that the reserve gets it before another writer does. A trimmed partition needs less. */

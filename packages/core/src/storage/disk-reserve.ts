@@ -35,6 +35,8 @@ let filler: Uint8Array | undefined
 export class DiskReserve implements FileSystem {
   /** Called when a write has found the disk full. */
   onFull: () => void = () => {}
+  /** Called right after a file has been removed, while its space is probably still free. */
+  onRemoved: () => void = () => {}
   readonly #fs: FileSystem
   readonly #path: string
   #bytes: number | undefined
@@ -99,6 +101,8 @@ export class DiskReserve implements FileSystem {
   pay<Result>(error: unknown, length: number, write: () => Result): Result {
     if (!isDiskFull(error)) throw error
     this.onFull()
+    // Another thread may have paid since the last count.
+    this.recount()
     // A write that the reserve cannot cover must not empty it.
     if (length > this.bytes) throw error
     for (
@@ -159,6 +163,7 @@ export class DiskReserve implements FileSystem {
 
   remove(path: string): void {
     this.#fs.remove(path)
+    this.onRemoved()
   }
 
   removeTree(directory: string): void {

@@ -89,13 +89,15 @@ export class DeadLetters {
     this.#open = open
   }
 
-  /** Creates the topic if it does not exist. Throws `TOPIC_MISMATCH` if it has a different codec. */
+  /** Creates the topic if it does not exist. Throws `TOPIC_MISMATCH` if it has a different codec. On a full disk, the first letter creates it. */
   static async open(client: LogClient, name: string, codec: Codec): Promise<DeadLetters> {
     client.requireWritable('writing dead letters')
     const letters = new DeadLetters(client, async () =>
       encodedProducer(client, await client.control.openTopic(name, { codec })),
     )
-    await letters.#opened()
+    await letters.#opened().catch((error) => {
+      if (systemErrorCode(error) !== 'DISK_FULL') throw error
+    })
     return letters
   }
 

@@ -9,7 +9,6 @@ import {
   batchRecordCount,
   type KnownGood,
   type PartitionLog,
-  QUEUE_PRODUCER_ID,
   type Region,
   type RolledSegment,
 } from '@walrus-log/core'
@@ -71,7 +70,7 @@ export class ReplicaAppender {
       assert(batchesEpoch >= this.epochLast, 'epochs never decrease')
       log.leaseEpoch = batchesEpoch
       const length = batchLength(region, at)
-      const isEntry = reserve !== undefined && batchProducerId(region, at) === QUEUE_PRODUCER_ID
+      const isEntry = reserve !== undefined && reserve.isEntry(batchProducerId(region, at))
       // A follower cannot refuse jobs. If its reserve cannot grow with them, it tells the leader, which refuses the next ones.
       if (!isEntry && epoch === undefined) reserve?.admitsJobs(length)
       if ((isEntry && reserve.onEntry(length, log)) || !log.fits(length, batchRecordCount(region, at), stretch)) {
