@@ -3,6 +3,7 @@
 
 import path from 'node:path'
 import { QUEUE_PRODUCER_ID } from '../format/layout.js'
+import { CLUSTER_BATCH_BYTES_MAX } from '../limits.js'
 import { segmentFileName } from '../segment/segment-name.js'
 import { DiskReserve, RESERVE_FILE } from '../storage/disk-reserve.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -12,8 +13,10 @@ import { loadState } from './state-file.js'
 
 /** The reserve grows in steps of this size, and has at least one. */
 const STEP_BYTES = 128 * 1024
-/** Enough to copy a whole segment of 8 MiB forward, or the largest record, beside the entries of running jobs. */
+/** Enough to copy a whole segment of 8 MiB forward, beside the entries of running jobs. */
 const RESERVE_BYTES_MAX = 24 * 1024 * 1024
+/** A job that is larger than such a segment is copied in one piece, so the reserve grows by its size. See also `QueueRoom`. */
+const LARGE_BYTES = 8 * 1024 * 1024
 /** Small jobs need a few times their own size for their entries. An entry needs only its own, to be copied. */
 const RESERVE_PER_BYTE = 4
 /** On a full disk, a segment has this share of the reserve, because a trim leaves the last two. */
@@ -23,7 +26,11 @@ const SEGMENT_SHARE = 1 / 16
 const CURSORS_BYTES = 2 * 1024 * 1024
 
 const inSteps = (bytes: number): number => Math.ceil(bytes / STEP_BYTES) * STEP_BYTES
-const wholeBytesOf = (logBytes: number): number => Math.min(inSteps(RESERVE_PER_BYTE * logBytes), RESERVE_BYTES_MAX)
+
+function wholeBytesOf(logBytes: number, largestBytes: number): number {
+  const largeBytes = largestBytes > LARGE_BYTES ? Math.min(largestBytes, CLUSTER_BATCH_BYTES_MAX) : 0
+  return inSteps(Math.min(RESERVE_PER_BYTE * logBytes, RESERVE_BYTES_MAX + largeBytes))
+}
 
 /**
  * Decides which batches the partition of a queue or of the cursors accepts, and when it rolls. Owned by the partition's writer, which must write through `fs`.
@@ -37,6 +44,8 @@ export class QueueReserve {
   #fixedBytes: number | undefined
   /** The partition's size when it was last measured, plus the jobs and a share of the entries that it has written while the disk had room. */
   #logBytes = 0
+  /** The largest segment when the partition was last measured, or a larger batch of jobs since. */
+  #largestBytes = 0
   /** The jobs that were admitted since the last write. */
   #stagedBytes = 0
   /** While the disk is full: what the reserve needs to admit the last batch of jobs. */
@@ -70,7 +79,7 @@ export class QueueReserve {
   }
 
   get #wholeBytes(): number {
-    return this.#fixedBytes ?? wholeBytesOf(this.#logBytes)
+    return this.#fixedBytes ?? wholeBytesOf(this.#logBytes, this.#largestBytes)
   }
 
   /** What is left for entries on a full disk; undefined while the disk has room. */
@@ -94,16 +103,20 @@ export class QueueReserve {
   #measure(log: PartitionLog): void {
     if (!this.isOfQueue) return
     this.#logBytes = log.positionWritten
+    this.#largestBytes = this.#logBytes
     try {
       const { offsetFirst } = loadState(this.fs, this.#directory)
       const keptOf = (bytes: number, base: number, end: number): number =>
         base < offsetFirst ? Math.ceil((bytes * Math.max(end - offsetFirst, 1)) / Math.max(end - base, 1)) : bytes
       let end = log.openBaseOffset
       this.#logBytes = keptOf(log.positionWritten, end, log.offsetNext)
-      for (let at = log.bases.length - 1; at >= 0 && end > offsetFirst && this.#wholeBytes < RESERVE_BYTES_MAX; at--) {
+      this.#largestBytes = this.#logBytes
+      for (let at = log.bases.length - 1; at >= 0 && end > offsetFirst; at--) {
         const base = log.bases[at]
         if (base >= end) continue
-        this.#logBytes += keptOf(fileBytes(this.fs, path.join(this.#directory, segmentFileName(base))), base, end)
+        const bytes = keptOf(fileBytes(this.fs, path.join(this.#directory, segmentFileName(base))), base, end)
+        this.#logBytes += bytes
+        this.#largestBytes = Math.max(this.#largestBytes, bytes)
         end = base
       }
     } catch {
@@ -113,7 +126,10 @@ export class QueueReserve {
 
   /** Returns false if the disk has no room for a batch of jobs. */
   admitsJobs(length: number): boolean {
-    if (!this.#fill(wholeBytesOf(this.#logBytes + length) + inSteps(this.#stagedBytes + length))) return false
+    const largestBytes = Math.max(this.#largestBytes, length)
+    const wholeBytes = wholeBytesOf(this.#logBytes + length, largestBytes)
+    if (!this.#fill(wholeBytes + inSteps(this.#stagedBytes + length))) return false
+    this.#largestBytes = largestBytes
     this.#logBytes += length
     this.#stagedBytes += length
     return true

@@ -126,8 +126,9 @@ export class QueueCleaner {
 
   /** Whether starts must wait for cleaning. Their results would use up the reserve before it has passed the backlog, and reached the garbage. */
   get isBehind(): boolean {
-    const isLow = this.#room.bytes < Math.min(2 * this.#store.state.table.liveBytes, COPYING_BYTES_MAX)
-    return isLow && this.#garbageBytes > this.#room.bytes * BEHIND_SHARE && this.isDue
+    const roomBytes = this.#room.bytes - this.#room.keptBytes
+    const isLow = roomBytes < Math.min(2 * this.#store.state.table.liveBytes, COPYING_BYTES_MAX)
+    return isLow && this.#garbageBytes > roomBytes * BEHIND_SHARE && this.isDue
   }
 
   get #stepBytes(): number {
@@ -233,7 +234,7 @@ export class QueueCleaner {
       }
       copiedBytes += table.bytesOf(slot)
       if (copiedBytes > this.#slackBytes / 4 && this.copies.size > 0) break
-      if (!this.#room.spend(table.bytesOf(slot) + COPY_BYTES)) break
+      if (!this.#room.spendOnCopy(table.bytesOf(slot) + COPY_BYTES)) break
       if (state.changes.jobs.get(number) === undefined) unchanged.push(slot)
       this.copies.set(number, record)
     }
