@@ -16,7 +16,9 @@ execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=200m', 'tmpfs', disk])
 const dataDir = path.join(disk, 'data')
 /** @param {number} [timeoutMs] */
 const open = (timeoutMs) =>
-  kind === 'node' ? Cluster.join({ dataDir, raftPort: 0, clientPort: 0, timeoutMs }) : Walrus.open(dataDir, { shared: kind === 'shared' })
+  kind === 'node'
+    ? Cluster.join({ dataDir, raftPort: 0, clientPort: 0, timeoutMs })
+    : Walrus.open(dataDir, { shared: kind === 'shared' })
 
 // A node tries an append on a full disk until its timeout.
 let walrus = await open(5000)

@@ -29,6 +29,19 @@ test.runIf(canMount).each([
   if (kind === 'shared') expect(stdout).toContain('The disk of mails is full')
 })
 
+test.runIf(canMount).each([
+  ['beside a job of the largest size', 'large', 'plain'],
+  ['beside a job of the largest size', 'large', 'node'],
+  ['without inodes', 'inodes', 'plain'],
+  ['without inodes', 'inodes', 'shared'],
+  ['without inodes', 'inodes', 'node'],
+])(`${disk.title}: %s, jobs run, and clearing makes room (%s, %s)`, async (_, name, kind) => {
+  const script = fileURLToPath(new URL(`./full-queue-${name}.js`, import.meta.url))
+  const running = promisify(execFile)('unshare', ['-rm', process.execPath, script, temporaryDirectory(), kind])
+  onTestFinished(() => void running.child.kill('SIGKILL'))
+  expect((await running).stdout).toBe('done\n')
+})
+
 test(`${index.title}: adds are refused, and work again once jobs have been cleared`, async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())

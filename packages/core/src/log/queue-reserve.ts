@@ -2,12 +2,13 @@
 // partition sets space aside for entries, and refuses jobs first. The cursor log is shortened in the same way, and has only entries.
 
 import path from 'node:path'
+import { isDiskFull } from '../errors.js'
 import { QUEUE_PRODUCER_ID } from '../format/layout.js'
-import { CLUSTER_BATCH_BYTES_MAX } from '../limits.js'
+import { CLUSTER_BATCH_BYTES_MAX, SEGMENT_BYTES_MAX } from '../limits.js'
 import { segmentFileName } from '../segment/segment-name.js'
 import { DiskReserve, RESERVE_FILE } from '../storage/disk-reserve.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { fileBytes } from '../storage/publish-file.js'
+import { fileBytes, TEMPORARY_SUFFIX } from '../storage/publish-file.js'
 import type { PartitionLog } from './partition-log.js'
 import { loadState } from './state-file.js'
 
@@ -39,6 +40,7 @@ function wholeBytesOf(logBytes: number, largestBytes: number): number {
  */
 export class QueueReserve {
   readonly fs: DiskReserve
+  readonly #disk: FileSystem
   readonly #directory: string
   /** The size of the cursor log's reserve. That of a queue follows its log. */
   #fixedBytes: number | undefined
@@ -54,6 +56,7 @@ export class QueueReserve {
   #rollsLeft = 0
 
   constructor(fs: FileSystem, directory: string) {
+    this.#disk = fs
     this.#directory = directory
     this.fs = new DiskReserve(fs, path.join(directory, RESERVE_FILE))
     this.fs.onFull = () => this.#noteFull(0)
@@ -144,6 +147,32 @@ export class QueueReserve {
     return this.#rollsLeft-- > 0 || log.positionWritten > SEGMENT_SHARE * this.#wholeBytes
   }
 
+  /**
+   * Call before a roll. Returns false if no file can be created, as on a disk without inodes. The batch must then go into the open segment,
+   * because a failed roll would leave none for the entries. The disk counts as full meanwhile, so only those make the segment grow.
+   */
+  mayRoll(log: PartitionLog): boolean {
+    if (log.positionWritten > SEGMENT_BYTES_MAX / 2 || this.#canCreate(this.#disk)) return true
+    // Some file systems need free bytes for a new file. If those do not help, the reserve takes them back.
+    const { bytes } = this.fs
+    if (this.#canCreate(this.fs)) return true
+    this.fs.fill(bytes)
+    return false
+  }
+
+  #canCreate(fs: FileSystem): boolean {
+    const probe = path.join(this.#directory, RESERVE_FILE + TEMPORARY_SUFFIX)
+    try {
+      if (this.#disk.exists(probe)) this.#disk.remove(probe)
+      fs.open(probe, 'create').close()
+      this.#disk.remove(probe)
+      return true
+    } catch (error) {
+      // The write that follows reports any other fault.
+      return !isDiskFull(error)
+    }
+  }
+
   /** Call when the staged batches have been written or dropped. */
   onWritten(): void {
     this.#stagedBytes = 0
@@ -169,7 +198,11 @@ export class QueueReserve {
       this.#noteFull(bytes)
       return false
     }
-    if (roomBytes !== undefined) this.fs.shrink(bytes)
+    if (roomBytes !== undefined) {
+      const hasInodes = this.#canCreate(this.#disk)
+      this.fs.shrink(hasInodes ? bytes : this.#wholeBytes)
+      if (!hasInodes) return false
+    }
     this.#neededBytes = undefined
     return true
   }

@@ -70,12 +70,12 @@ export class ReplicaAppender {
       assert(batchesEpoch >= this.epochLast, 'epochs never decrease')
       log.leaseEpoch = batchesEpoch
       const length = batchLength(region, at)
-      const isEntry = reserve !== undefined && reserve.isEntry(batchProducerId(region, at))
+      const isEntry = reserve?.isEntry(batchProducerId(region, at))
       // A follower cannot refuse jobs. If its reserve cannot grow with them, it tells the leader, which refuses the next ones.
       if (!isEntry && epoch === undefined) reserve?.admitsJobs(length)
       if ((isEntry && reserve.onEntry(length, log)) || !log.fits(length, batchRecordCount(region, at), stretch)) {
         this.#write(log)
-        log.roll()
+        if (reserve?.mayRoll(log) ?? true) log.roll()
       }
       this.epochLast = batchesEpoch
       log.stage(region, at)
