@@ -18,8 +18,13 @@ export function fits({ room, cleaner, state }: QueueStore, request: QueueOperati
   if (request.op === 'save' && cleaner.isBehind) return false
   if (request.op === 'retryAll') return !room.isExhausted && room.spend(request.limit * RETRY_BYTES)
   if (request.op !== 'report' && request.op !== 'save' && !isQueueChange(request)) return true
+  if (room.spareBytes + room.keptBytes <= 0 && isOptionalChange(request)) return false
   return !room.isExhausted && room.spend(storedBytesOf(state.table, request))
 }
+
+/** Such requests can be repeated without end, so they must leave the last of the reserve to `clear`, and to the opening that it needs. */
+const isOptionalChange = (request: QueueOperation): boolean =>
+  request.op === 'configure' ? !request.isOpening : ['cancel', 'retry', 'remove'].includes(request.op)
 
 /** The size of the notes that the request would store. A `retryAll` may copy a whole page of saved states. */
 export function storedBytesOf(table: JobTable, request: QueueOperation): number {
