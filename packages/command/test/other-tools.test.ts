@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { Cluster } from '#cluster/index.js'
 import { metricsText } from '#cluster/node/http/metrics-text.js'
 import { startHttp } from '#cluster/node/http/server.js'
-import { diskMetrics, type MetricSources, measureNode } from '#cluster/node/metrics.js'
+import { type MetricSources, measureNode } from '#cluster/node/metrics.js'
 import { runCommandLine } from '#command/command-line.js'
 import { Output } from '#command/output/output.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
@@ -77,13 +77,6 @@ it('latency quantiles are exposed as a Prometheus summary', async () => {
   const name = 'walrus_log_ack_latency_seconds'
   expect(text).toContain(`# TYPE ${name} summary\n${name}{quantile="0.5"} 0.5\n`)
   expect(text).toContain(`${name}_sum 1\n${name}_count 2\n`)
-})
-
-it('disk metrics use the fragment size if Node reports it', () => {
-  const sizes = (stats: { bsize: number; frsize?: number }) =>
-    diskMetrics({ blocks: 10, bavail: 1, ...stats }).map(({ values }) => values[0].value)
-  expect(sizes({ bsize: 1 << 20, frsize: 4096 })).toEqual([40_960, 4096])
-  expect(sizes({ bsize: 512 })).toEqual([5120, 512])
 })
 
 /** Returns what the command prints to a terminal that reports no width. */

@@ -1,6 +1,5 @@
 // What the scheduler and the transaction coordinator use of a single-host log.
 
-import { statfs } from 'node:fs/promises'
 import {
   type History,
   isInternalTopic,
@@ -12,6 +11,7 @@ import {
   verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
+import { measureDisk } from '../../../runtime/disk-space.js'
 import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
@@ -60,8 +60,8 @@ export function warner(code: string, { onFailed }: HostServices): (what: string,
 
 /** Resolves to infinity if the file system does not tell. */
 export const freeBytesOf = ({ directory }: HostServices): Promise<number> =>
-  statfs(directory).then(
-    ({ blocks, bavail, bsize }) => (blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize),
+  measureDisk(directory).then(
+    ({ sizeBytes, freeBytes }) => (sizeBytes === 0 ? Number.POSITIVE_INFINITY : freeBytes),
     () => Number.POSITIVE_INFINITY,
   )
 
