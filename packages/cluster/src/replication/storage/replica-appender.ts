@@ -73,7 +73,7 @@ export class ReplicaAppender {
       const isEntry = reserve?.isEntry(batchProducerId(region, at))
       // A follower cannot refuse jobs. If its reserve cannot grow with them, it tells the leader, which refuses the next ones.
       if (!isEntry && epoch === undefined) reserve?.admitsJobs(length)
-      if ((isEntry && reserve.onEntry(length, log)) || !log.fits(length, batchRecordCount(region, at), stretch)) {
+      if ((isEntry && reserve!.onEntry(length, log)) || !log.fits(length, batchRecordCount(region, at), stretch)) {
         this.#write(log)
         if (reserve?.mayRoll(log) ?? true) log.roll()
       }

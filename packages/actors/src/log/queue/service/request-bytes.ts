@@ -22,9 +22,11 @@ export function fits({ room, cleaner, state }: QueueStore, request: QueueOperati
   return !room.isExhausted && room.spend(storedBytesOf(state.table, request))
 }
 
-/** Such requests can be repeated without end, so they must leave the last of the reserve to `clear`, and to the opening that it needs. */
+/** Such requests can be repeated without end, so they must leave the last of the reserve to `clear`, and to the settings of an opening. */
 const isOptionalChange = (request: QueueOperation): boolean =>
-  request.op === 'configure' ? !request.isOpening : ['cancel', 'retry', 'remove'].includes(request.op)
+  request.op === 'configure'
+    ? request.settings.isPaused !== undefined
+    : ['cancel', 'retry', 'remove'].includes(request.op)
 
 /** The size of the notes that the request would store. A `retryAll` may copy a whole page of saved states. */
 export function storedBytesOf(table: JobTable, request: QueueOperation): number {
