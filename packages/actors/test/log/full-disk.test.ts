@@ -9,10 +9,10 @@ import { expectRefusal, openLog, readValues, temporaryDirectory } from './fixtur
 
 const DISK_BYTES = 2 * 1024 * 1024
 
-function smallDisk({ skip }: TestContext): string {
+function smallDisk({ skip }: TestContext, bytes = DISK_BYTES): string {
   const directory = temporaryDirectory()
   try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', directory], { stdio: 'ignore' })
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', directory], { stdio: 'ignore' })
   } catch {
     skip('no disk can be mounted here')
   }
@@ -87,7 +87,8 @@ describe.each(['disk', 'os', 'none'] as const)('a topic with durability %s on a 
 })
 
 test('operations that need space on a full disk fail with DISK_FULL and have no effect', async (context) => {
-  const directory = smallDisk(context)
+  // The cursors' reserve takes as much again.
+  const directory = smallDisk(context, 2 * DISK_BYTES)
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 100_000 })
   await topic.producer().append('there')
