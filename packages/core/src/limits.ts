@@ -13,6 +13,9 @@ export const SEGMENT_BYTES_MIN = 4 * 1024
 /** Keeps positions within a segment below 2^32, so that they fit in 32-bit tables. */
 export const SEGMENT_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 8
 
+/** A trim leaves a partition's newest segments on the disk if they take no more than this, because their removal costs the writer several syncs. */
+export const TRIMMED_REST_BYTES = 256 * 1024
+
 /** Matches the default of `WALRUS_MAX_SEGMENT_ENTRIES` in the original Walrus. */
 export const SEGMENT_ENTRIES_DEFAULT = 1_000_000
 

@@ -2,14 +2,17 @@ import {
   findOwner,
   findReadable,
   isDate,
+  loadProducersSince,
   loadState,
   offsetInAll,
   offsetOfTime,
   ownedTopicError,
   removeTrimmed,
+  removeTrimmedRest,
   settleTicket,
   type TopicConfig,
   TopicStore,
+  viewTopic,
   WalrusError,
   writeState,
 } from '@walrus-log/core'
@@ -59,7 +62,7 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
     // After a crash, the last records may exist only in the write-ahead log.
     settleTicket(fs, directory, 'strict')
     const readable = findReadable({ fs, directory, partition, watermark: undefined, isLive: false, skip: false })
-    return { partition, directory, first: readable.offsetFirst, next: readable.offset, openBase: readable.baseOffset }
+    return { partition, directory, first: readable.offsetFirst, next: readable.offset, readable }
   })
   const ends = replicas.map(({ next }) => next)
   // Resolve and validate all offsets before removing anything.
@@ -70,12 +73,16 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
     const message = `this node's replica of partition ${partition} of ${topic} ends at offset ${next}, so it cannot be trimmed before ${before}; trim before ${next} to remove all of it`
     throw new WalrusError('OFFSET_OUT_OF_RANGE', message, { first, next })
   })
-  return replicas.map(({ partition, directory, first, next, openBase }, index) => {
+  const committed = viewTopic(fs, trim.directory, topic).partitions.map(({ readable }) => readable.offset)
+  return replicas.map(({ partition, directory, first, next, readable }, index) => {
     if (offsets[index] > first) writeState(fs, directory, { offsetFirst: offsets[index] })
     // Run this even if the first offset is unchanged, to finish any trim that was interrupted.
-    const since = trim.isHost ? undefined : loadState(fs, directory).producersSince
-    if (next > 0) removeTrimmed(fs, directory, openBase, since)
-    return { partition, first: Math.max(first, offsets[index]), next }
+    const since = trim.isHost ? loadProducersSince(fs, directory) : loadState(fs, directory).producersSince
+    if (next > 0) removeTrimmed(fs, directory, readable.baseOffset, since)
+    const begin = Math.max(first, offsets[index])
+    // A replica without records counts as matching its leader, so the last ones stay unless they are known to be committed.
+    if (begin < next || next <= committed[partition]) removeTrimmedRest(fs, directory, readable, since)
+    return { partition, first: begin, next }
   })
 }
 

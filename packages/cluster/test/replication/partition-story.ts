@@ -146,6 +146,7 @@ export class PartitionStory {
       partition: 0,
       segmentBytes: this.#settings.segmentBytes ?? 16 * 1024,
       hasMaintenance: true,
+      restBytes: 0,
       now: () => Math.floor(this.time.nowMs()),
       markFile: MARK_FILE,
     })

@@ -136,6 +136,8 @@ function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): CopyStep
       yield* copySegment(backup, base, bases[place + 1], tally)
       copiedTo = base + (loadIndex(fs, target, base)?.recordCount ?? 0)
     } catch (error) {
+      // A trim may have emptied the file during the copy. This then throws `ENOENT`, and the copy is repeated without it.
+      fs.open(path.join(directory, segmentFileName(base)), 'read').close()
       // Corruption below the first offset does not prevent a log from opening, so it must not prevent a backup.
       const isTrimmed = (bases[place + 1] ?? readable.offset) <= offsetFirst
       if (!isTrimmed || !isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') throw error

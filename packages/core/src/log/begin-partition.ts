@@ -47,7 +47,7 @@ export function beginPartition(
 /** Resets an interrupted `beginPartition` to offset 0. Such a partition has no segments, and no producer state for its first offset. */
 export function dropHalfBegun(fs: FileSystem, directory: string): void {
   if (!fs.exists(directory) || segmentBases(fs.list(directory)).length > 0) return
-  const { offsetFirst } = loadState(fs, directory)
-  if (offsetFirst > 0 && loadProducers(fs, directory, offsetFirst) === undefined)
+  const { offsetFirst, producersSince } = loadState(fs, directory)
+  if (offsetFirst > producersSince && loadProducers(fs, directory, offsetFirst) === undefined)
     writeState(fs, directory, { offsetFirst: 0 })
 }

@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { rewrite } from '../segment/rewrite.js'
-import { loadIndex, sealSegment } from '../segment/seal.js'
+import { loadIndex, sealIfRoom, sealSegment } from '../segment/seal.js'
 import {
   gapsFileName,
   indexFileName,
@@ -17,7 +17,8 @@ import { settleTicket } from './wal/wal-replay.js'
 /**
  * Truncates a partition to `durable` after a failed write or sync. Nothing after that point was acknowledged, and none of it may
  * reappear at the next open. The segment is sealed there, so that no later write goes to a file whose pages the kernel may have dropped.
- * With `hasSyncFailed`, acknowledged records may not be on disk, so they are rewritten.
+ * With `hasSyncFailed`, acknowledged records may not be on disk, so they are rewritten. With `isIndexOptional`, a disk without room for the
+ * index is no error, and the caller must roll the segment once it has opened it.
  *
  * The partition must not be open. If this throws, it must accept no more writes.
  */
@@ -27,6 +28,7 @@ export function truncatePartition(
   durable: KnownGood,
   nowMs: number,
   hasSyncFailed = false,
+  isIndexOptional = false,
 ): void {
   // Replay the WAL now: it may hold the only good copy of the retained records, and a later replay would restore the truncated ones.
   settleTicket(fs, directory, 'strict')
@@ -46,7 +48,8 @@ export function truncatePartition(
   if (index !== undefined) removeIndex(fs, directory, durable.baseOffset)
   const { baseOffset, offset: offsetEnd, position: dataBytes } = durable
   if (hasSyncFailed) rewriteFile(fs, name, dataBytes)
-  sealSegment(fs, directory, { baseOffset, offsetEnd, dataBytes, index: undefined }, nowMs)
+  const seal = isIndexOptional ? sealIfRoom : sealSegment
+  seal(fs, directory, { baseOffset, offsetEnd, dataBytes, index: undefined }, nowMs)
 }
 
 function rewriteFile(fs: FileSystem, name: string, bytes: number): void {

@@ -9,17 +9,20 @@ import { require } from './read-partition.js'
 
 // Partition maintenance outside the writer, with the same steps as the host and its thread pool.
 
+const restBytesOf = ({ point }: PartitionInUse): number => (point.offset % 2 === 0 ? 0 : Number.POSITIVE_INFINITY)
+
 export function trim(partition: PartitionInUse, before: number): void {
   partition.makeSure()
-  forget(partition, before)
+  forget(partition, before, restBytesOf(partition))
 }
 
 export function retain(partition: PartitionInUse, retention: Retention, nowMs: number): void {
   partition.makeSure()
   const { model, options, point } = partition
-  const { offsetFirst } = decideRetention(options.disk, options.directory, point, retention, { nowMs })
+  const restBytes = restBytesOf(partition)
+  const { offsetFirst } = decideRetention(options.disk, options.directory, point, retention, { nowMs }, restBytes)
   if (offsetFirst > model.first) checkPlan(partition, offsetFirst, retention, nowMs)
-  forget(partition, offsetFirst)
+  forget(partition, offsetFirst, restBytes)
 }
 
 /** Checks that every record that retention plans to remove exceeds at least one limit. */
@@ -35,7 +38,9 @@ function checkPlan({ model }: PartitionInUse, first: number, { records, ms, byte
   }
 }
 
-function forget({ model, options, point }: PartitionInUse, before: number): void {
+/** With a `restBytes` of 0, the segments count as large, so that even the newest are removed. */
+function forget(partition: PartitionInUse, before: number, restBytes: number): void {
+  const { model, options, point } = partition
   const { disk, directory } = options
   const known = loadState(disk, directory).offsetFirst
   const first = Math.max(before, known)
@@ -47,6 +52,7 @@ function forget({ model, options, point }: PartitionInUse, before: number): void
   }
   model.first = Math.max(first, model.first)
   removeTrimmed(disk, directory, point.baseOffset)
+  if (restBytes === 0) partition.removeTrimmedRest()
 }
 
 /** Compacts for at most `steps` steps. For the `beside` parameter, see `besideWriter`. */

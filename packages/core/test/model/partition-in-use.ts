@@ -249,6 +249,12 @@ export class PartitionInUse {
     if (!this.options.isPowerSafe) this.acknowledge()
   }
 
+  removeTrimmedRest(): void {
+    this.#begin(() => this.log!.rollIfTrimmed(0))
+    this.sync()
+    this.log!.removeTrimmedRest(0)
+  }
+
   /** Whether the log was closed on purpose. False if it is not open because a cut failed. */
   get isClosed(): boolean {
     return this.log === undefined && !this.#isPoisoned

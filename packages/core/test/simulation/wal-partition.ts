@@ -136,6 +136,7 @@ export class WalPartition implements WalCallbacks {
     this.#attempt(() => {
       writeState(this.#fs, this.directory, { offsetFirst: offset })
       removeTrimmed(this.#fs, this.directory, this.acknowledged.baseOffset)
+      if (offset % 2 === 0) this.log!.removeTrimmedRest(0)
     })
   }
 

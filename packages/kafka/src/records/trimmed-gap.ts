@@ -1,7 +1,7 @@
 // A consumer that has caught up waits after the last visible record. Offsets without a record may follow, and a trim or retention may
 // remove those too. The consumer has missed nothing in that case, but OFFSET_OUT_OF_RANGE would make it skip to the end.
 //
-// The files show whether records were missed, because a trim never removes the open segment or the one before it.
+// The files show whether records were missed, unless a trim has also removed the newest full segment. The consumer then gets the error.
 
 import {
   isWalrusError,

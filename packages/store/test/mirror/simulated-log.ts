@@ -121,6 +121,13 @@ export class SimulatedPartition {
   trim(offsetFirst: number): void {
     writeState(this.#host.fs, this.directory, { offsetFirst })
     removeTrimmed(this.#host.fs, this.directory, this.point.baseOffset)
+    // Every other trim treats the segments as large, so that even the newest are removed.
+    if (offsetFirst % 2 === 1 && this.point.offset === this.log.offsetNext) {
+      this.log.rollIfTrimmed(0)
+      this.seal()
+      this.acknowledge()
+      this.log.removeTrimmedRest(0)
+    }
     this.#notify()
   }
 

@@ -264,7 +264,10 @@ export type TopicOptions = {
   codec?: Codec | undefined
   /** What an acknowledgement guarantees. Default: the `durability` that the log was opened with. */
   durability?: Durability | undefined
-  /** A segment is rolled at this size, in bytes. Default: 512 MiB, or 128 MiB with a store. */
+  /**
+   * A segment is rolled at this size, in bytes. Default: 512 MiB, or 128 MiB with a store. The default shrinks to a quarter of
+   * `retention.bytes` and to 1/32 of the disk, but not below 1 MiB.
+   */
   segmentBytes?: number | undefined
   /** A segment is rolled after this number of records. Default: 1,000,000. */
   segmentEntries?: number | undefined

@@ -2,6 +2,8 @@ import {
   effectiveSegmentMs,
   isKeptForever,
   type KnownTimes,
+  restBytesOf,
+  SEGMENT_HEADER_BYTES,
   SEGMENT_MS_MAX,
   type TopicConfig,
   WalrusError,
@@ -29,8 +31,11 @@ const PAUSED_MS = 1000
 /** The shortest timer delay. Work that is already due runs at once, without the timer. */
 const PAUSE_MS_MIN = 50
 
-/** Asks the partition's writer to make a higher first offset durable. */
-type RaiseFirstOffset = (place: PartitionPlace, offset: number) => Promise<void>
+/** The steps of a trim that only the partition's writer may take: see `StateCalls`. */
+interface TrimmingWriters {
+  raiseFirstOffset(place: PartitionPlace, offset: number): Promise<void>
+  removeTrimmedRest(place: PartitionPlace): Promise<void>
+}
 
 /** Reads and durably raises the offset below which a partition's tombstones may be removed. */
 export interface PurgedOffsets {
@@ -70,7 +75,7 @@ interface Watched {
 export class Maintenance {
   readonly #memory: SharedMemory
   readonly #pool: ReaderPool
-  readonly #raiseFirstOffset: RaiseFirstOffset
+  readonly #writers: TrimmingWriters
   readonly #purged: PurgedOffsets
   readonly #onEvent: (event: WriterEvent) => void
   readonly #watched = new Map<number, Watched>()
@@ -90,14 +95,14 @@ export class Maintenance {
   constructor(
     memory: SharedMemory,
     pool: ReaderPool,
-    raiseFirstOffset: RaiseFirstOffset,
+    writers: TrimmingWriters,
     purged: PurgedOffsets,
     onEvent: (event: WriterEvent) => void,
   ) {
     this.#memory = memory
     this.#sealedBits = new SlotBits(memory.words, SEALED_BITS_AT)
     this.#pool = pool
-    this.#raiseFirstOffset = raiseFirstOffset
+    this.#writers = writers
     this.#purged = purged
     this.#onEvent = onEvent
   }
@@ -312,7 +317,11 @@ export class Maintenance {
     const retention = config.retention ?? {}
     const times = knownTimes(watched, request.open.baseOffset)
     const seenMs = performance.now()
-    const plan = await this.#pool.store.forget({ ...request, step: 'retain', retention, times })
+    // A failed write has ended the open segment. On a full disk the writer cannot start the next one, so the ended one must be able to expire.
+    const { offset } = request.open
+    const isEnded = watched.shared.isTruncateWanted
+    const open = isEnded ? { baseOffset: offset, position: SEGMENT_HEADER_BYTES, offset } : request.open
+    const plan = await this.#pool.store.forget({ ...request, open, step: 'retain', retention, times })
     watched.retainDueMs = plan.dueMs === undefined ? Number.POSITIVE_INFINITY : seenMs + plan.dueMs - times.nowMs
     await this.#forgetBefore(watched, plan)
     this.#rollByAge(watched, seenMs, isNewBase ? plan.openAgeMs : undefined)
@@ -320,7 +329,7 @@ export class Maintenance {
 
   async #forgetBefore(watched: Watched, { offsetFirst, isRaised }: ForgetReply): Promise<void> {
     const { shared, place } = watched
-    if (isRaised) await this.#raiseFirstOffset(place, offsetFirst)
+    if (isRaised) await this.#writers.raiseFirstOffset(place, offsetFirst)
     if (shared.raiseFirstOffset(offsetFirst)) {
       shared.setPublishWanted()
       shared.callWriter(place.writer)
@@ -329,8 +338,9 @@ export class Maintenance {
     const notify = (): void => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition })
     // Notify the store before the removal too, in case the removal fails.
     if (isRaised) notify()
-    const { removed } = await this.#pool.store.forget({ ...this.#request(watched), step: 'remove' })
+    const { removed, hasRest } = await this.#pool.store.forget({ ...this.#request(watched), step: 'remove' })
     if (removed > 0) notify()
+    if (hasRest) await this.#writers.removeTrimmedRest(place).finally(notify)
   }
 
   /** Asks the writer to roll the open segment if it is older than `segmentMs`, and schedules the next check. */
@@ -376,8 +386,8 @@ export class Maintenance {
     this.#arm()
   }
 
-  #request(watched: Watched): { partitionDirectory: string; open: Point } {
-    return { partitionDirectory: watched.place.directory, open: watched.shared.durable }
+  #request({ place, shared, config }: Watched): { partitionDirectory: string; open: Point; restBytes: number } {
+    return { partitionDirectory: place.directory, open: shared.durable, restBytes: restBytesOf(config) }
   }
 }
 

@@ -9,12 +9,14 @@ import {
   removeTrimmed,
   segmentAgeMs,
   segmentBases,
+  trimmedRest,
 } from '@walrus-log/core'
 
 // The reader pool's tasks for retention and trimming. The host handles one partition at a time: `retain` or `trim` chooses the new first
 // offset, the writer makes it durable, the host publishes it to all threads, and `remove` deletes the files.
 
-export type ForgetRequest = { partitionDirectory: string; open: OpenPlace } & (
+/** For `restBytes`, see `trimmedRest`. */
+export type ForgetRequest = { partitionDirectory: string; open: OpenPlace; restBytes: number } & (
   | { step: 'retain'; retention: Retention; times: KnownTimes }
   | { step: 'trim'; before: number | { timestampMs: number } }
   | { step: 'remove' }
@@ -31,15 +33,18 @@ export interface ForgetReply {
   openAgeMs?: number
   /** The number of segments removed. */
   removed: number
+  /** Whether trimmed segments remain that the writer should remove. */
+  hasRest?: boolean
 }
 
 export function forget(fs: FileSystem, request: ForgetRequest): ForgetReply {
-  const { partitionDirectory: directory, open } = request
+  const { partitionDirectory: directory, open, restBytes } = request
   if (request.step === 'remove') {
     return {
       offsetFirst: loadState(fs, directory).offsetFirst,
       isRaised: false,
       removed: removeTrimmed(fs, directory, open.baseOffset),
+      hasRest: Number.isFinite(restBytes) && trimmedRest(fs, directory, open, restBytes).length > 0,
     }
   }
   const state = loadState(fs, directory)
@@ -47,7 +52,7 @@ export function forget(fs: FileSystem, request: ForgetRequest): ForgetReply {
   let dueMs: number | undefined
   let openAgeMs: number | undefined
   if (request.step === 'retain') {
-    const plan = decideRetention(fs, directory, open, request.retention, request.times)
+    const plan = decideRetention(fs, directory, open, request.retention, request.times, restBytes)
     // If no segment has expired, any records before the first one are missing, and must not pass for trimmed.
     const hasExpired = plan.offsetFirst > state.offsetFirst && plan.offsetFirst !== segmentBases(fs.list(directory))[0]
     offsetFirst = hasExpired ? plan.offsetFirst : state.offsetFirst

@@ -24,6 +24,7 @@ import {
   sealUnlessTrimmed,
   segmentAgeMs,
   TopicStore,
+  trimmedRest,
 } from '@walrus-log/core'
 import { type RemovalRequest, removeReplica } from '../storage/remove-replica.js'
 
@@ -47,6 +48,8 @@ export interface CleanupRequest {
   open: OpenPlace
   retention: Retention | undefined
   times: KnownTimes
+  /** See `trimmedRest`. */
+  restBytes: number
 }
 
 export interface CleanupResult {
@@ -55,6 +58,8 @@ export interface CleanupResult {
   plan: RetentionPlan | undefined
   /** See `segmentAgeMs`. */
   openAgeMs: number | undefined
+  /** Whether trimmed segments remain that the replica should remove. */
+  hasRest: boolean
 }
 
 export interface RewriteRequest {
@@ -89,13 +94,15 @@ export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): Ma
   }
 }
 
-function cleanUp(fs: FileSystem, directory: string, { rolled, open, retention, times }: CleanupRequest): CleanupResult {
+function cleanUp(fs: FileSystem, directory: string, request: CleanupRequest): CleanupResult {
+  const { rolled, open, retention, times, restBytes } = request
   const { offsetFirst, producersSince } = loadState(fs, directory)
   const unsealed = rolled.findIndex((full) => !sealUnlessTrimmed(fs, directory, full, times.nowMs, () => offsetFirst))
   removeTrimmed(fs, directory, open.baseOffset, producersSince)
   return {
     sealed: unsealed === -1 ? rolled.length : unsealed,
-    plan: retention && decideRetention(fs, directory, open, retention, times),
+    plan: retention && decideRetention(fs, directory, open, retention, times, restBytes),
+    hasRest: Number.isFinite(restBytes) && trimmedRest(fs, directory, open, restBytes).length > 0,
     openAgeMs: segmentAgeMs(fs, directory, open.baseOffset, times),
   }
 }

@@ -128,7 +128,8 @@ export class ReplicaMaintenance {
     this.#wasCleanupLast = true
     this.#cleanupAtMs = Number.POSITIVE_INFINITY
     log.lend()
-    this.#services.cleanUp({ rolled, open: log.openPlace(committed), retention, times }, (result, error) => {
+    const request = { rolled, open: log.openPlace(committed), retention, times, restBytes: log.restBytes }
+    this.#services.cleanUp(request, (result, error) => {
       log.maintenanceLock.end()
       if (result?.sealed !== rolled.length) this.#sealAtMs = partition.nowMs + RETRY_MS
       if (result === undefined) {
@@ -137,6 +138,7 @@ export class ReplicaMaintenance {
       }
       const { sealed, plan, openAgeMs = 0 } = result
       log.rolled.splice(0, sealed)
+      if (result.hasRest) partition.withFiles(() => log.removeTrimmedRest())
       if (sealed === SEALS_MAX) this.#checkAtMs = 0
       if (sealed > 0) this.#rewriteAtMs = 0
       const segmentMs = effectiveSegmentMs(this.#config)

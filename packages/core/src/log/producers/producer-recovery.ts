@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { systemErrorCode, WalrusError } from '../../errors.js'
+import { isDiskFull, WalrusError } from '../../errors.js'
 import {
   batchBaseOffset,
   batchProducerEpoch,
@@ -155,11 +155,36 @@ function saveSnapshot(
 ): void {
   const segmentId = loadSegmentId(fs, directory, base) ?? ID_LOST
   const bytes = snapshotProducers(table, { segmentId, baseOffset: base, offsetEnd })
-  if (bytes === undefined) return
+  if (bytes !== undefined) publishIfRoom(fs, directory, base, bytes)
+}
+
+/**
+ * Rebuilds the producers' state at `offsetEnd`, where the segments of `bases` end. Returns a function that saves it, even after those
+ * segments have been removed, and returns whether the disk had room.
+ */
+export function prepareSnapshot(
+  fs: FileSystem,
+  directory: string,
+  bases: readonly number[],
+  offsetEnd: number,
+  since: number,
+): () => boolean {
+  const baseOffset = bases[bases.length - 1]
+  const ends = { openBase: baseOffset, offsetNext: offsetEnd, offsetRemembered: offsetEnd }
+  // Damage in trimmed records must not prevent their removal.
+  const { table } = recoverProducers({ fs, directory, mode: 'skip', bases, since, ...ends })
+  const segmentId = loadSegmentId(fs, directory, baseOffset) ?? ID_LOST
+  const bytes = encodeProducers({ segmentId, baseOffset, offsetEnd, producers: table.states() })
+  return () => publishIfRoom(fs, directory, baseOffset, bytes)
+}
+
+function publishIfRoom(fs: FileSystem, directory: string, base: number, snapshot: Uint8Array): boolean {
   try {
-    publishFile(fs, directory, producersFileName(base), bytes)
+    publishFile(fs, directory, producersFileName(base), snapshot)
+    return true
   } catch (error) {
-    if (!['ENOSPC', 'EDQUOT'].includes(systemErrorCode(error))) throw error
+    if (isDiskFull(error)) return false
+    throw error
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Decides which of a partition's segments may be removed. Pure. Only entire sealed segments are removed, oldest first. The last sealed
- * segment stays, because offsets and the lease epoch would restart at 0 if the segment after it were lost.
+ * Decides which of a partition's segments may be removed. Pure. Only entire segments are removed, oldest first. The last sealed
+ * segment preserves the offset and the lease epoch in case the segment after it is lost, so only `removeTrimmedRest` may remove it.
  */
 
 /** How much data to retain. A record is removed as soon as any one limit allows it. Without limits, all records are kept. */

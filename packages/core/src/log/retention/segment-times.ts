@@ -50,12 +50,12 @@ export class SegmentTimes {
     return ms >= this.#possibleFromMs && ms <= this.#nowMs
   }
 
-  sealedMs({ baseOffset, sealedMs }: SegmentIndex): number {
+  sealedMs({ baseOffset, sealedMs }: Pick<SegmentIndex, 'baseOffset' | 'sealedMs'>): number {
     return this.isPossible(sealedMs) ? sealedMs : this.#nextCreatedMs(baseOffset)
   }
 
   /** The latest record timestamp in the segment, capped at the time of sealing. */
-  latestMs(index: SegmentIndex): number {
+  latestMs(index: Pick<SegmentIndex, 'baseOffset' | 'sealedMs' | 'timestampMax'>): number {
     const sealedMs = this.sealedMs(index)
     // A very old timestamp may be deliberate. Ignore it only if the segment's own creation time is implausible too.
     if (index.timestampMax < this.#possibleFromMs && !this.#hasPlausibleCreation(index.baseOffset)) return sealedMs

@@ -1,0 +1,179 @@
+import fs from 'node:fs'
+import path from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { PinnedPartition } from '#core/backup/pinned-partition.js'
+import { encodeBatch } from '#core/format/batch-encoder.js'
+import { NAMED_PRODUCER_ID_MIN } from '#core/format/layout.js'
+import { Region } from '#core/format/region.js'
+import { dropHalfBegun } from '#core/log/begin-partition.js'
+import type { PartitionLog } from '#core/log/partition-log.js'
+import { decideRetention } from '#core/log/retention/trim.js'
+import { writeState } from '#core/log/state-file.js'
+import { effectiveSegmentBytes } from '#core/log/topics/segment-size.js'
+import { TopicStore } from '#core/log/topics/topic-store.js'
+import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
+import { SegmentReader } from '#core/segment/segment-reader.js'
+import type { FileSystem } from '#core/storage/file-system.js'
+import { NodeFileSystem } from '#core/storage/node-file-system.js'
+import { appendSynced, openPartition, readValues, START_MS } from '../support/partition.js'
+import { randomOf } from '../support/random.js'
+import { SimulatedDisk } from '../support/simulated-disk.js'
+import { temporaryDirectory } from '../support/temporary.js'
+
+const DIRECTORY = '/log/events/0'
+const PRODUCER = NAMED_PRODUCER_ID_MIN + 1
+const RECORDS = 6
+const MIB = 2 ** 20
+
+const open = (disk: FileSystem, directory = DIRECTORY, acknowledged = 0): PartitionLog =>
+  openPartition(directory, { fs: disk, segmentEntries: 4, producersSince: 0, acknowledged })
+
+/** Writes a sealed and an open segment. */
+function written(disk: FileSystem, directory = DIRECTORY): PartitionLog {
+  const log = open(disk, directory)
+  for (let sequenceFirst = 0; sequenceFirst < RECORDS; sequenceFirst++) {
+    const origin = { producerId: PRODUCER, producerEpoch: 1, sequenceFirst, timestampMs: START_MS }
+    log.appendBatch(encodeBatch([{ value: new Uint8Array(2000) }], origin).region, 0)
+    log.sync()
+    log.acknowledgedOffset = log.offsetNext
+  }
+  return log
+}
+
+function trimAll(disk: FileSystem, log: PartitionLog): void {
+  writeState(disk, log.directory, { offsetFirst: log.offsetNext })
+  log.rollIfTrimmed(0)
+  log.removeTrimmedRest(0)
+}
+
+describe.each([
+  ['with room', Number.POSITIVE_INFINITY],
+  ['without a free byte', 0],
+])('a trim of all records on a disk %s', (_, bytesFree) => {
+  test("removes their segments, and keeps the next offset and the producers' sequences", () => {
+    const disk = new SimulatedDisk()
+    const log = written(disk)
+    disk.bytesFree = bytesFree
+    trimAll(disk, log)
+    expect(segmentBases(disk.list(DIRECTORY)).filter((base) => base < RECORDS)).toEqual([])
+    disk.losePower(randomOf(1))
+    const again = open(disk, DIRECTORY, RECORDS)
+    expect(again.producers.lastSequence(PRODUCER)).toBe(RECORDS - 1)
+    expect(appendSynced(again, 'next')).toBe(RECORDS)
+  })
+
+  test('leaves a log that opens at the same offset, wherever the process or the power fails', () => {
+    for (let calls = 0, isDone = false; !isDone; calls++) {
+      for (let seed = 0; seed < 4; seed++) {
+        const disk = new SimulatedDisk()
+        const log = written(disk)
+        disk.bytesFree = bytesFree
+        disk.callsLeft = calls
+        try {
+          trimAll(disk, log)
+        } catch (error) {
+          if (!disk.isDead) throw error
+        }
+        isDone = !disk.isDead
+        if (seed === 0) disk.restart()
+        else disk.losePower(randomOf(4 * calls + seed))
+        disk.bytesFree = Number.POSITIVE_INFINITY
+        dropHalfBegun(disk, DIRECTORY)
+        const again = open(disk, DIRECTORY, RECORDS)
+        const place = `after ${calls} calls, seed ${seed}`
+        expect(readValues(DIRECTORY, again, disk), place).toHaveLength(again.offsetFirst === 0 ? RECORDS : 0)
+        if (bytesFree > 0) expect(again.producers.lastSequence(PRODUCER), place).toBe(RECORDS - 1)
+        expect(appendSynced(again, 'next'), place).toBe(RECORDS)
+      }
+    }
+  })
+})
+
+describe('the last trimmed segment', () => {
+  const disk = new NodeFileSystem()
+  function begun() {
+    const directory = path.join(temporaryDirectory(), '0')
+    return { directory, log: written(disk, directory), file: path.join(directory, segmentFileName(4)) }
+  }
+
+  test.skipIf(process.platform === 'win32')(
+    'is freed while it is open, and its readers find it missing, not damaged',
+    () => {
+      const { directory, log, file } = begun()
+      const region = Region.allocate(4096)
+      const [inside, atEnd] = [5, RECORDS].map((offset) => {
+        const reader = new SegmentReader(disk, directory)
+        let next = reader.locate(4)
+        while (next.offset < offset) next = reader.fill(next, region, offset, true).next
+        return { reader, next }
+      })
+      const pinned = new PinnedPartition(disk, directory, { left: 16 })
+      pinned.pin(() => undefined)
+      const copied = pinned.fs.open(file, 'read')
+      const held = disk.open(file, 'read')
+      trimAll(disk, log)
+      appendSynced(log, 'next')
+      expect(held.size()).toBe(0)
+      const missing = expect.objectContaining({ code: 'ENOENT' })
+      expect(() => inside.reader.fill(inside.next, region, log.offsetNext, true)).toThrow(missing)
+      expect(() => copied.read(region.u8, 0, 64, 0)).toThrow(missing)
+      expect(atEnd.reader.fill(atEnd.next, region, log.offsetNext, true).next.offset).toBe(RECORDS + 1)
+      for (const each of [inside.reader, atEnd.reader, pinned, held, log]) each.close()
+    },
+  )
+
+  test('stays intact in a copy that is a hard link', () => {
+    const { directory, log, file } = begun()
+    const link = path.join(directory, '../link')
+    fs.linkSync(file, link)
+    trimAll(disk, log)
+    log.close()
+    expect(fs.existsSync(file)).toBe(false)
+    expect(fs.statSync(link).size).toBeGreaterThan(4000)
+  })
+})
+
+test('a large segment expires even if it is the newest, and the disk had no room for its index', () => {
+  const disk = new SimulatedDisk()
+  const log = written(disk)
+  disk.bytesFree = 0
+  log.rollEvenIfFull()
+  const end = { baseOffset: RECORDS, position: log.positionWritten, offset: RECORDS }
+  const planAt = (nowMs: number, restBytes: number) =>
+    decideRetention(disk, DIRECTORY, end, { ms: 1000 }, { nowMs }, restBytes)
+  expect(planAt(START_MS + 999, 0)).toEqual({ offsetFirst: 0, dueMs: START_MS + 1000 })
+  expect(planAt(START_MS + 1000, 0).offsetFirst).toBe(RECORDS)
+  expect(planAt(START_MS + 1000, MIB).offsetFirst).toBe(0)
+})
+
+test('a retention is set on a full disk, and a power failure leaves the old or the new settings', () => {
+  for (let calls = 0, isDone = false; !isDone; calls++) {
+    const disk = new SimulatedDisk()
+    const store = new TopicStore(disk, '/log')
+    const before = store.open('events', {}, { durability: 'disk' }, 1)
+    const after = { ...before, retention: { ms: 1000 } }
+    disk.bytesFree = 0
+    disk.callsLeft = calls
+    try {
+      store.replace(after)
+    } catch (error) {
+      if (!disk.isDead) throw error
+    }
+    isDone = !disk.isDead
+    disk.losePower(randomOf(calls))
+    expect(isDone ? [after] : [before, after]).toContainEqual(store.get('events'))
+  }
+})
+
+test.each([
+  [512 * MIB, undefined, 1e12, 512 * MIB],
+  [512 * MIB, 40 * MIB, 1e12, 10 * MIB],
+  [512 * MIB, 1000, 1e12, MIB],
+  [512 * MIB, undefined, 192 * MIB, 6 * MIB],
+  [64 * MIB, 1000, 192 * MIB, 64 * MIB],
+])(
+  'segments of %d bytes, with a retention of %s on a disk of %d, are rolled at %d',
+  (segmentBytes, bytes, disk, size) => {
+    expect(effectiveSegmentBytes({ segmentBytes, retention: { bytes } }, disk)).toBe(size)
+  },
+)
