@@ -97,7 +97,20 @@ export class PinnedPartition {
   #open(name: string): OpenFile {
     const file = this.#files.get(name)
     if (file === undefined) throw Object.assign(new Error(`${name} is not part of the cut`), { code: 'ENOENT' })
-    return typeof file === 'string' ? this.#fs.open(file, 'read') : readOnly(file)
+    const opened = typeof file === 'string' ? this.#fs.open(file, 'read') : readOnly(file)
+    if (opened.stub !== undefined) return opened
+    // A trim empties the newest segment after removing it, even if it is held open.
+    const size = (): number => {
+      const bytes = opened.size()
+      if (bytes > 0 || this.#fs.exists(path.join(this.#directory, name))) return bytes
+      throw Object.assign(new Error(`${name} was trimmed after the cut`), { code: 'ENOENT' })
+    }
+    const read: OpenFile['read'] = (target, offset, length, position) => {
+      const bytes = opened.read(target, offset, length, position)
+      if (bytes < length) size()
+      return bytes
+    }
+    return { ...readOnly({ read, size }), close: () => opened.close() }
   }
 
   /** Whether compaction has rewritten a segment that was not held open. Records of the cut may then be missing from it. */
