@@ -3,6 +3,7 @@
 import {
   type History,
   isInternalTopic,
+  measureDisk,
   processWarning,
   type ReadPosition,
   systemErrorCode,
@@ -11,7 +12,6 @@ import {
   verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
-import { measureDisk } from '../../../runtime/disk-space.js'
 import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'

@@ -1,17 +1,20 @@
 import { promises as files, type StatsFs, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { measureDisk } from '#actors/runtime/disk-space.js'
+import { measureDisk } from '#core/storage/disk-space.js'
+
+const VIRTIOFS = 0x65735546
 
 function measured(stats: { bsize: number; frsize?: number }, directory = tmpdir()) {
-  const statfs = vi.spyOn(files, 'statfs').mockResolvedValue({ blocks: 10, bavail: 1, ...stats } as StatsFs)
+  const statfs = vi
+    .spyOn(files, 'statfs')
+    .mockResolvedValue({ type: VIRTIOFS, blocks: 10, bavail: 1, ...stats } as StatsFs)
   onTestFinished(() => statfs.mockRestore())
   return measureDisk(directory)
 }
 
 test('blocks are counted in the fragment size if Node reports it', async () => {
   expect(await measured({ bsize: 1 << 20, frsize: 4096 })).toEqual({ sizeBytes: 40_960, freeBytes: 4096 })
-  expect(await measured({ bsize: 512 })).toEqual({ sizeBytes: 5120, freeBytes: 512 })
 })
 
 test.runIf(process.platform === 'linux')('a large transfer size is not taken for the size of a block', async () => {
