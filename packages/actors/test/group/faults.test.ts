@@ -44,7 +44,8 @@ let fault: Fault
 
 describe("with checkpoint: 'each', no record is repeated or skipped", () => {
   test.each<[string, Omit<Fault, 'at'>, string[]]>([
-    ['a cursor write hits a full disk', { action: 'ENOSPC', kinds: ['write'] }, ['DISK_FULL']],
+    ['the reserve pays for a cursor write', { action: 'ENOSPC', kinds: ['write'] }, []],
+    ['a cursor write hits a full disk', { action: 'ENOSPC', kinds: ['write'], times: 12 }, ['DISK_FULL']],
     ['a cursor sync fails', { action: 'EIO', kinds: ['sync'] }, ['SEGMENT_POISONED']],
     ['the writer dies before any file system call', { action: 'exit 1' }, []],
   ])('when %s', async (_name, kind, codesWanted) => {

@@ -1,9 +1,9 @@
 // Collects a node's metrics (docs/reference/metrics.md).
 
-import { promises as files } from 'node:fs'
 import { actorMetrics } from '@walrus-log/actors'
 import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import { measureQueues, QUEUE_METRICS } from '@walrus-log/actors/internal/log/common/queue-stats.js'
+import { measureDisk } from '@walrus-log/core'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'
 import type { AdmissionReport } from '../net/access/admission.js'
@@ -265,16 +265,10 @@ async function ofPools({ pools }: MetricSources): Promise<NodeMetric[]> {
 }
 
 async function ofDisk({ directory }: MetricSources): Promise<NodeMetric[]> {
-  return diskMetrics(await files.statfs(directory))
-}
-
-/** Blocks are counted in `frsize`. Older versions of Node report only `bsize`, the transfer size, which is 256 times larger on virtiofs. */
-export function diskMetrics(stats: { blocks: number; bavail: number; bsize: number; frsize?: number }): NodeMetric[] {
-  const { blocks, bavail } = stats
-  const blockBytes = stats.frsize || stats.bsize
+  const { sizeBytes, freeBytes } = await measureDisk(directory)
   return [
-    metric('walrus_disk_size_bytes', "Size of the data directory's file system", blocks * blockBytes),
-    metric('walrus_disk_free_bytes', 'Bytes available to this node on that file system', bavail * blockBytes),
+    metric('walrus_disk_size_bytes', "Size of the data directory's file system", sizeBytes),
+    metric('walrus_disk_free_bytes', 'Bytes available to this node on that file system', freeBytes),
   ]
 }
 

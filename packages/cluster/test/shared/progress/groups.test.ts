@@ -184,14 +184,14 @@ const FAULTS: Record<string, (workers: Workers, backlog: Backlog) => Promise<num
       const filler = (await walrus.topic('orders')).consumer('f'.repeat(200), { checkpoint: 'manual' })
       await filler.read()
       await backlog.fillDisk(walrus)
-      // Use up the space that the cursor log has reserved.
+      // Producers take any space that is freed, even that of the cursors' reserve.
+      Object.defineProperty(backlog.host.disk, 'bytesFree', { get: () => 0, set() {} })
+      // Use up the space that the cursor log has preallocated.
       await assert.rejects(async () => {
         for (let offset = 0; ; offset ^= 1) await filler.seek(offset).then(() => filler.commit())
       }, NO_SPACE)
       await filler.close().catch(() => {})
     })
-    // Producers take any space that the workers free.
-    Object.defineProperty(backlog.host.disk, 'bytesFree', { get: () => 0, set() {} })
     await workers.failFor('DISK_FULL')
     await workers.stop()
     Object.defineProperty(backlog.host.disk, 'bytesFree', { value: 0, writable: true })

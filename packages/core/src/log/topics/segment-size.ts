@@ -1,7 +1,7 @@
 // Space is freed in whole segments, so the default size of a segment shrinks to suit a small retention or a small disk.
 
-import fs from 'node:fs'
 import { SEGMENT_BYTES_DEFAULT, TRIMMED_REST_BYTES } from '../../limits.js'
+import { measureDiskSync } from '../../storage/disk-space.js'
 import { isInternalTopic } from './names.js'
 import type { TopicConfig } from './topic-store.js'
 
@@ -32,8 +32,7 @@ export function restBytesOf({ name, owner }: Pick<TopicConfig, 'name' | 'owner'>
 /** The capacity of the directory's file system. Infinity if it is unknown. */
 export function diskBytesOf(directory: string): number {
   try {
-    const { blocks, bsize } = fs.statfsSync(directory)
-    return blocks * bsize || Infinity
+    return measureDiskSync(directory).sizeBytes || Infinity
   } catch {
     return Infinity
   }
