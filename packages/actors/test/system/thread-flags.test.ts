@@ -24,6 +24,16 @@ test('threads that run application code keep the permission flags and the module
   })
 })
 
+test("threads get the command line's other flags that hold for each thread, and none about the process or its entry", () => {
+  const network = ['--tls-min-v1.3', '--dns-result-order', 'ipv4first']
+  const kept = [...network, '--max-http-header-size=65536', '--experimental-vm-modules']
+  const others = ['--max-old-space-size=99', '--title', 'app', '--inspect-brk', '--input-type=module', '--test']
+  const process = { execArgv: [...others, ...kept, '-p', 'code'], env: {} }
+  expect(threadFlags('actors', process)).toEqual({ execArgv: kept })
+  expect(threadFlags('scans', process)).toEqual({ execArgv: kept })
+  expect(threadFlags('package', process)).toEqual({ execArgv: network })
+})
+
 test('a relative preload is found after the process has changed its directory', () => {
   const process = { execArgv: ['-r', './a.cjs', '--import=../b.js'], env: {} }
   const execArgv = ['-r', resolve('a.cjs'), '--import', pathToFileURL('../b.js').href]

@@ -2,13 +2,14 @@
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { Worker } from 'node:worker_threads'
 
 /**
  * The kind of code that a thread runs.
  *
  * - `package`: this package's code, and at most a `fileSystem` module. It gets no preloads, because one that opens a port would fail.
  *   It also runs without the permission model, which disables `fdatasync`.
- * - `actors`: the application's actors. Their modules load as in the main thread, with the same permissions.
+ * - `actors`: the application's actors. They get the flags that a plain `Worker` inherits, except those about the entry point.
  * - `scans`: like `actors`, but without the command line's preloads, except tsx.
  */
 export type ThreadCode = 'package' | 'actors' | 'scans'
@@ -31,6 +32,9 @@ const LOADING =
 /** The per-thread flags that affect the package's threads. `Worker` throws if its `NODE_OPTIONS` has a process-wide flag. */
 const PER_THREAD =
   /^--((no-)?network-family-autoselection|dns-result-order|tls-m(in|ax)-v|use-env-proxy|disable-warning|no-deprecation)/
+/** These say what the main thread runs, or how. A thread accepts them, but would then fail to start, or wait for a debugger. */
+const OF_ENTRY =
+  /^(-(e|p|pe|c|i)|--(eval|print|check|interactive|input-type|entry-url|run|(test|watch|inspect|debug|env-file)[\w-]*|experimental-(default-)?config-file))(=|$)/
 /** Without these preloads, a project that uses Yarn's Plug'n'Play cannot resolve dependencies. */
 const YARN_PNP = /\.pnp\.(c?js|loader\.mjs)"?$/
 /** The preloads by which tsx hooks into `import`. */
@@ -40,23 +44,41 @@ const ARGUMENT = /(?:"(?:\\.|[^"\\])*"|[^ "])+/g
 
 export function threadFlags(code: ThreadCode, { execArgv, env }: Process = process): ThreadFlags {
   if (code !== 'package') {
-    const kinds = code === 'actors' ? [PERMISSION, LOADING, PRELOAD] : [PERMISSION, LOADING]
-    return {
-      execArgv: argumentsOf(
-        flagsOf(execArgv)
-          .filter((flag) => isAny(flag, kinds) || isOfTsx(flag))
-          .map(withAbsolutePath),
-      ),
+    const isKept = (flag: Flag): boolean => {
+      if (isAny(flag, [PRELOAD])) return code === 'actors' || isOfTsx(flag)
+      return isAny(flag, [PERMISSION, LOADING]) || (!isAny(flag, [OF_ENTRY]) && isPerThread(flag))
     }
+    return { execArgv: argumentsOf(flagsOf(execArgv).filter(isKept).map(withAbsolutePath)) }
   }
+  const inherited = argumentsOf(flagsOf(execArgv).filter((flag) => isAny(flag, [PER_THREAD]) && isPerThread(flag)))
   const flags = nodeOptionsOf(env)
   const isUnwanted = (flag: Flag): boolean => isAny(flag, [PRELOAD, PERMISSION]) && !isOfYarn(flag)
-  if (env['WALRUS_PRELOAD_THREADS'] === '1' || !flags.some(isUnwanted)) return { execArgv: [] }
+  if (env['WALRUS_PRELOAD_THREADS'] === '1' || !flags.some(isUnwanted)) return { execArgv: inherited }
   const kept = flags.filter((flag) => isAny(flag, [LOADING, PER_THREAD]) || isOfYarn(flag))
   const own: Record<string, string> = { ...env, NODE_OPTIONS: argumentsOf(kept).join(' ') }
   // Only some versions of Node accept this flag in a thread.
   if (flags.some(([name]) => name === '--use-system-ca')) own['NODE_USE_SYSTEM_CA'] = '1'
-  return { execArgv: [], env: own }
+  return { execArgv: inherited, env: own }
+}
+
+export const IS_NODE: boolean = !('bun' in process.versions || 'deno' in process.versions)
+const UNKNOWN_FLAG = '--walrus-unknown-flag'
+const perThread = new Map<string, boolean>()
+
+/**
+ * Whether a `Worker` accepts the flag. That differs between versions of Node, which publishes no list, but names all refused flags in its
+ * error. The unknown flag ensures that no thread starts.
+ */
+function isPerThread(flag: Flag): boolean {
+  const [name] = flag
+  if (IS_NODE && !perThread.has(name)) {
+    try {
+      void new Worker('', { eval: true, execArgv: [UNKNOWN_FLAG, ...argumentsOf([flag])] }).terminate()
+    } catch (error) {
+      perThread.set(name, (error as Error).message.endsWith(`: ${UNKNOWN_FLAG}`))
+    }
+  }
+  return perThread.get(name) === true
 }
 
 /** Whether this thread ran a preload, which may have registered module hooks. */
