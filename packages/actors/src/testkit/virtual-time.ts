@@ -3,6 +3,7 @@
 import type { Clock } from '@walrus-log/core'
 import { endTurn } from '../log/client/turn.js'
 import { thisMachine } from '../log/common/machine.js'
+import { OWN_WAIT_MS } from '../runtime/lanes/doorbell.js'
 import { replaceTimers, type Timers } from '../runtime/timers.js'
 
 /** The clock and the random numbers of one simulated thread. */
@@ -78,8 +79,8 @@ function virtualAtomics({ waitAsync, notify }: Waits, running: Running): Waits {
   return {
     waitAsync(words: Int32Array, at: number, value: number, timeoutMs?: number) {
       const thread = running()
-      // This package never waits with a timeout, so such a wait comes from a library that expects a real thread.
-      if (thread === undefined || timeoutMs !== undefined || words[at] !== value)
+      // Other code waits for a real thread, as Node's loader does for its module hooks.
+      if (thread === undefined || !Object.is(timeoutMs, OWN_WAIT_MS) || words[at] !== value)
         return waitAsync(words, at, value, timeoutMs)
       const byWord = sleepers.get(words.buffer) ?? new Map<number, (() => void)[]>()
       sleepers.set(words.buffer, byWord)
