@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { CAUSES_MAX, WalrusError, type WalrusErrorCode } from './errors.js'
 import { errorsOf, fieldsOf, isError } from './is-error.js'
 
@@ -9,9 +10,18 @@ export interface EncodedError {
   code?: string
   details?: Record<string, string | number | boolean>
   cause?: EncodedError
-  /** Set for an `AggregateError`. */
+  /** Set for an `AggregateError`, or with `hasErrorsField`. */
   errors?: EncodedError[]
+  /** `errors` is an ordinary field, as in the errors of validators. */
+  hasErrorsField?: true
+  /** What the error's own `toString` puts before its message, as in Node's `TypeError [ERR_INVALID_ARG_TYPE]: `. */
+  prefix?: string
+  /** Set for an object that is not an error. `message` then shows it, and `details` has its primitive fields. */
+  isObject?: true
 }
+
+/** Limit on the text that shows a value. */
+const SHOWN_LENGTH_MAX = 2000
 
 /** Encodes an error with its code, own fields and causes. */
 export function encodeError(error: unknown, depth = 0): EncodedError {
@@ -23,12 +33,15 @@ export function encodeError(error: unknown, depth = 0): EncodedError {
 }
 
 function encode(error: unknown, depth: number): EncodedError {
-  if (!isError(error)) return { name: 'Error', message: String(error) }
+  if (!isError(error)) return encodeValue(error)
   const details = fieldsOf(error)
   const code = (error as { code?: unknown }).code
   // Some libraries use numeric codes, which stay in `details`.
   if (typeof code === 'string') delete details['code']
-  const errors = errorsOf(error)
+  const field = (error as { errors?: unknown }).errors
+  const hasErrorsField = errorsOf(error) === undefined && Array.isArray(field)
+  const errors = hasErrorsField ? field.slice(0, CAUSES_MAX) : errorsOf(error)
+  const prefix = prefixOf(error)
   return {
     name: String(error.name),
     message: String(error.message),
@@ -38,30 +51,68 @@ function encode(error: unknown, depth: number): EncodedError {
     cause: error.cause !== undefined && depth < CAUSES_MAX ? encodeError(error.cause, depth + 1) : undefined,
     // There may be many inner errors, so each keeps only one cause and no inner errors of its own.
     ...(errors !== undefined &&
-      depth < CAUSES_MAX - 1 && { errors: errors.map((one) => encodeError(one, CAUSES_MAX - 1)) }),
+      depth < CAUSES_MAX - 1 && {
+        errors: errors.map((one) => encodeError(one, CAUSES_MAX - 1)),
+        ...(hasErrorsField && { hasErrorsField }),
+      }),
+    ...(prefix !== undefined && { prefix }),
   }
 }
 
+function prefixOf(error: Error): string | undefined {
+  const text = String(error)
+  const isOwn = text !== Error.prototype.toString.call(error) && text.endsWith(error.message)
+  return isOwn ? text.slice(0, text.length - error.message.length) : undefined
+}
+
+function encodeValue(value: unknown): EncodedError {
+  if (typeof value === 'string') return { name: 'Error', message: value, prefix: '' }
+  const message = inspect(value).slice(0, SHOWN_LENGTH_MAX)
+  if (typeof value !== 'object' || value === null) return { name: 'Error', message, prefix: '' }
+  const details = Array.isArray(value) || ArrayBuffer.isView(value) ? {} : fieldsOf(value as Error)
+  for (const name of ['name', 'message'] as const) {
+    const text = (value as Error)[name]
+    if (typeof text === 'string') details[name] = text
+  }
+  return { name: 'Error', message, details, isObject: true }
+}
+
+/** Like `decodeError`, but an object that was no error does not become one. It has its primitive fields, and is inspected as it was. */
+export function decodeThrown(encoded: EncodedError): unknown {
+  const { isObject, details, message } = encoded
+  if (!isObject) return decodeError(encoded)
+  return Object.defineProperty({ ...details }, inspect.custom, { value: () => message })
+}
+
 export function decodeError(encoded: EncodedError): Error {
-  const cause = encoded.cause && decodeError(encoded.cause)
+  const options = encoded.cause && { cause: decodeThrown(encoded.cause) }
   const error =
-    encoded.name === 'WalrusError' ? decodeWalrusError(encoded, cause) : decodeOther(encoded, cause && { cause })
-  if (encoded.name !== 'WalrusError') {
+    encoded.name === 'WalrusError' ? decodeWalrusError(encoded, options?.cause) : decodeOther(encoded, options)
+  if (encoded.name !== 'WalrusError' && !encoded.isObject) {
     error.name = encoded.name
     if (encoded.code !== undefined) Object.assign(error, { code: encoded.code })
     Object.assign(error, encoded.details)
   }
   if (encoded.stack !== undefined) error.stack = encoded.stack
+  const { prefix } = encoded
+  if (typeof prefix === 'string')
+    Object.defineProperty(error, 'toString', {
+      value: () => prefix + error.message,
+      configurable: true,
+      writable: true,
+    })
   return error
 }
 
-function decodeOther({ message, errors }: EncodedError, options: ErrorOptions | undefined): Error {
-  return errors === undefined
-    ? new Error(message, options)
-    : new AggregateError(errors.map(decodeError), message, options)
+function decodeOther({ message, errors, hasErrorsField }: EncodedError, options: ErrorOptions | undefined): Error {
+  if (errors === undefined) return new Error(message, options)
+  const inner = errors.map(decodeThrown)
+  return hasErrorsField
+    ? Object.assign(new Error(message, options), { errors: inner })
+    : new AggregateError(inner, message, options)
 }
 
-function decodeWalrusError(encoded: EncodedError, cause: Error | undefined): WalrusError {
+function decodeWalrusError(encoded: EncodedError, cause: unknown): WalrusError {
   const code = encoded.code as WalrusErrorCode
   const message = encoded.message.startsWith(`${code}: `) ? encoded.message.slice(code.length + 2) : encoded.message
   const { name: _name, message: _message, stack: _stack, ...details } = encoded.details ?? {}
