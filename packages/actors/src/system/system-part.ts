@@ -148,6 +148,7 @@ export function kernelMaker(hooks: {
       onThreadEnded: (thread, end, deadLetters) => kernel.onThreadEnded(thread, end, deadLetters),
       addressOf: (value) => (isActorRef(value) ? value.address : undefined),
       refTo: (address) => kernel.refTo(address),
+      hasAbandonedWork: () => kernel.hasAbandonedWork,
       retire: () => kernel.retire(),
       run: () => kernel.run(),
     }

@@ -22,9 +22,13 @@ export function program(files: Record<string, string>): (name: string) => URL {
 }
 
 /** Runs a script in its own directory. */
-export function run(flags: readonly string[], url: URL): [stdout: string, stderr: string] {
+export function run(
+  flags: readonly string[],
+  url: URL,
+  args: readonly string[] = [],
+): [stdout: string, stderr: string] {
   const file = fileURLToPath(url)
-  const { stdout, stderr } = spawnSync(process.execPath, [...flags, file], {
+  const { stdout, stderr } = spawnSync(process.execPath, [...flags, file, ...args], {
     cwd: path.dirname(file),
     encoding: 'utf8',
   })

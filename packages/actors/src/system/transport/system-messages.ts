@@ -40,6 +40,6 @@ export type SystemMessage =
   | readonly ['ended', thread: number, life: number, reason: End['reason'], error: Error | undefined]
   | readonly ['forget', thread: number]
   | readonly ['forgotten', thread: number]
-  | readonly ['stop']
+  | readonly ['stop', isHurried: boolean]
   | readonly ['retire']
   | readonly ['event', event: ActorEvent]
