@@ -3,7 +3,7 @@
 //   worker:  `load`, once; then `run`, one at a time; `abort`, after which the thread is ended
 //   job:     `progress` and `save`, at any time. They name their call, because a handler can use its context after it has returned
 
-import type { Codec } from '@walrus-log/core'
+import type { Codec, EncodedError } from '@walrus-log/core'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 
@@ -23,11 +23,14 @@ export type JobStart = [
   trace: TraceHeaders | null,
 ]
 
+export type Thrown = EncodedError | string | number | boolean | null | undefined
+
 /** What `encodeResult` has returned, the delay of `postpone`, or what the handler has thrown. */
-export type Answer = Uint8Array | null | Error | number | [thrown: unknown]
+export type Answer = Uint8Array | null | Error | number | [thrown: Thrown]
 
 export interface JobRunner {
-  load(url: string): Promise<Error | null>
+  /** Loads the module, and calls its `onStart`. */
+  load(url: string, args: unknown): Promise<Error | { hasOnStop: boolean; warning: string | undefined }>
   run(...start: JobStart): Promise<Answer>
   abort(reason: Error): void
 }

@@ -1,5 +1,6 @@
-// Warns if nodemon watches the log. It restarts a program when any `.json` file changes, and each start must write `history.json`, where
-// earlier releases read it. Loaded only in a process that nodemon may have started.
+// Recognizes the tools that restart a program after each edit. Loaded only in a process that one of them may have started.
+//
+// nodemon restarts it when any `.json` file changes, and each start must write `history.json`, where earlier releases read it.
 
 import { readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -10,11 +11,16 @@ type Setting = 'ignore' | 'watch' | 'ext'
 type Settings = Partial<Record<Setting, string | string[]>>
 
 const NODEMON = /(^|[\\/])nodemon(\.js)?$/
+const TSX = /(^|[\\/])tsx([\\/]dist[\\/]cli\.[cm]js)?$/
 /** Shells, npm and tsx may run between nodemon and this process. */
 const ANCESTORS_MAX = 6
 
+/** Whether `tsx watch` or nodemon restarts this process. */
+export const IS_WATCHED: boolean =
+  argumentsOf(NODEMON) !== undefined || argumentsOf(TSX)?.some((arg) => /^(--)?watch$/.test(arg)) === true
+
 export function maybeWarnOfNodemon(directory: string): void {
-  const args = process.platform === 'linux' ? argumentsOfAncestor() : argumentsInEnvironment()
+  const args = argumentsOf(NODEMON)
   if (args === undefined || !isWatched(directory, args, process.cwd())) return
   const folder = `${path.relative('', path.dirname(directory)) || path.basename(directory)}/`.replaceAll('\\', '/')
   processWarning(
@@ -50,20 +56,25 @@ export function isWatched(directory: string, args: readonly string[], cwd: strin
   )
 }
 
-function argumentsOfAncestor(): string[] | undefined {
+/** The arguments of the tool, if it has started this process. */
+function argumentsOf(tool: RegExp): string[] | undefined {
+  return process.platform === 'linux' ? argumentsOfAncestor(tool) : argumentsInEnvironment(tool)
+}
+
+function argumentsOfAncestor(tool: RegExp): string[] | undefined {
   let pid = String(process.ppid)
   for (let level = 0; level < ANCESTORS_MAX; level++) {
     const args = readText(`/proc/${pid}/cmdline`).split('\0').slice(1)
-    if (NODEMON.test(args.find((arg) => !arg.startsWith('-')) ?? '')) return args
+    if (tool.test(args.find((arg) => !arg.startsWith('-')) ?? '')) return args
     pid = /^PPid:\s*(\d+)/m.exec(readText(`/proc/${pid}/status`))?.[1] ?? '0'
   }
   return undefined
 }
 
 /** Only a package's script shows the arguments. A shell sets `_` to the program that it has started. */
-function argumentsInEnvironment(): string[] | undefined {
+function argumentsInEnvironment(tool: RegExp): string[] | undefined {
   const args = (process.env['npm_lifecycle_script'] ?? process.env['_'] ?? '').split(/[\s"']+/)
-  return args.some((arg) => NODEMON.test(arg)) ? args : undefined
+  return args.some((arg) => tool.test(arg)) ? args : undefined
 }
 
 function readText(file: string): string {

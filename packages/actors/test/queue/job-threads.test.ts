@@ -53,8 +53,6 @@ async function open() {
 test('blocking jobs run side by side, and the calling thread stays free', async () => {
   const { queue, work, add, begun, go, run, threads } = await open()
   const worker = work({ parallel: 2 })
-  await until(async () => (await queue.status()).workers.length > 0)
-  expect(await threads()).toEqual([])
   const ids = [await add('spin until go', { value: 3 }), await add('spin until go', { value: 3 })]
   for (const id of ids) await begun(id).then(() => until(async () => (await queue.get(id))?.progress === 3))
   go()
@@ -284,12 +282,15 @@ describe('in the test kit', () => {
       const queue = await walrus.queue('jobs')
       const paths = async () => JSON.stringify(await walrus.inspect()).match(/jobs job thread \d+/g)?.[0]
       queue.work(HANDLER, { parallel: 4 })
+      // The first thread only checks the module.
+      await advance(1)
+      expect(await paths()).toBeUndefined()
       const seen: unknown[] = []
       for (const idleMs of [9000, 11_000, 0]) {
         await until(queue.result((await queue.add({ kind: 'thread' })).id))
         await advance(idleMs)
         seen.push(await paths())
       }
-      expect(seen).toEqual(['jobs job thread 1', undefined, 'jobs job thread 2'])
+      expect(seen).toEqual(['jobs job thread 2', undefined, 'jobs job thread 3'])
     }))
 })

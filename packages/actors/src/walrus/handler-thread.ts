@@ -1,0 +1,20 @@
+// What other threads need to know of `handler-module.ts`, without loading it.
+
+import { getEnvironmentData } from 'node:worker_threads'
+import { WalrusError } from '@walrus-log/core'
+
+/** How long a module's `onStop` is awaited. */
+export const STOP_MS_MAX = 10_000
+
+/** The key of the environment data that marks a handler's thread. It also reaches another copy of the package. */
+export const HANDLER_THREAD = 'walrus-handler-thread'
+
+/** Call this before a log that this thread has opened starts threads for a handler. Each of those would open the log and do the same. */
+export function refuseInHandlerThread(): void {
+  if (getEnvironmentData(HANDLER_THREAD) === undefined) return
+  throw new WalrusError(
+    'INVALID_ARGUMENT',
+    "a handler's thread has opened the log and is starting more threads; use context.walrus in the handler's module, and do not import the file that starts it",
+    { field: 'thread' },
+  )
+}
