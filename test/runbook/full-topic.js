@@ -84,8 +84,8 @@ if (remedy === 'size') {
 if (remedy.startsWith('trim')) {
   // A reader that waits at the end has the last segment open.
   const reader = topic.read({ follow: true })[Symbol.asyncIterator]()
-  const readOffsets = async () => Array.from((await reader.next()).value, ({ offset }) => offset)
-  while ((await readOffsets()).at(-1) < acknowledged.size - 1);
+  const readOffsets = async () => [...((await reader.next()).value ?? [])].map(({ offset }) => offset)
+  while (!(await readOffsets()).includes(acknowledged.size - 1));
   fillRest()
   await topic.trim({ before: remedy === 'trim half' ? 100 : 'end' })
   while (!(await append())) await setTimeout(20)

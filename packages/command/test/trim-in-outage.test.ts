@@ -21,7 +21,7 @@ test('trim frees space in a mirrored directory during a store outage, and the bu
   server.refuse = () => [400, 'ExpiredToken']
   const { code, stderr } = await startWalrus(['trim', 'trips', '--before', '8', '--dir', dir], { cwd: dir, env }).ended
   expect([code, stderr]).toEqual([0, expect.stringMatching(/only the directory was trimmed.*ExpiredToken/)])
-  expect(segmentBases(new NodeFileSystem().list(path.join(dir, 'default', 'trips', '0')))).toEqual([6, 8])
+  expect(segmentBases(new NodeFileSystem().list(path.join(dir, 'default', 'trips', '0')))).toEqual([8])
 
   server.refuse = () => undefined
   await (await Walrus.open(dir, { store })).close()

@@ -20,7 +20,7 @@ test.each(['at its creation', 'by alter'])('a topic stays near a `retention.byte
     if (round === 20) await topic.alter({ retention })
     await topic.append(Buffer.alloc(500_000))
   }
-  const partition = path.join(directory, 'events', '0')
+  const partition = path.join(directory, 'default', 'events', '0')
   await expect.poll(() => segmentBytesIn(partition), { timeout: 30_000 }).toBeLessThan(2 * LIMIT)
   expect(segmentBytesIn(partition)).toBeGreaterThanOrEqual(LIMIT)
 })
@@ -33,7 +33,7 @@ test('a topic whose segments a trim has all removed is read, backed up and appen
   await producer.append(Buffer.alloc(1_000_000))
   await walrus.backup(backup)
   await topic.trim({ before: 'end' })
-  expect(segmentBytesIn(path.join(directory, 'events', '0'))).toBeLessThan(1_000_000)
+  expect(segmentBytesIn(path.join(directory, 'default', 'events', '0'))).toBeLessThan(1_000_000)
   await walrus.backup(backup)
   await walrus.close()
   for (const place of [directory, backup]) {

@@ -62,7 +62,11 @@ const AT_LIMITS: fc.Arbitrary<Action>[] = [
  * Generates a list of actions. `random` disables some kinds of action and makes others more likely. Without this, a story would almost
  * never trigger a bug that needs five actions of one kind in a row, or the absence of another kind.
  */
-export function anyStory(random: Random, isAtLimits = false): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
+export function anyStory(
+  random: Random,
+  isAtLimits = false,
+  hasLargeSegments = false,
+): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
   const part = fc.nat(1000)
   const mode = fc.constantFrom('strict' as const, 'tail' as const)
   const name = fc.nat(NAMES.length - 1)
@@ -99,7 +103,8 @@ export function anyStory(random: Random, isAtLimits = false): fc.Arbitrary<Itera
     beside,
   })
   const compress = fc.record({ type: type('compress'), topic, choice: fc.nat(20), beside })
-  const trim = fc.record({ type: type('trim'), topic, part })
+  const sized = <Step>(action: Step) => (hasLargeSegments ? { ...action, restBytes: 0 as const } : action)
+  const trim = fc.record({ type: type('trim'), topic, part }).map(sized)
   const compactCursors = fc.record({ type: type('compact cursors') })
   const meanwhile = fc.option(fc.oneof(segments, compact, compress, trim, compactCursors), { nil: undefined })
   const limits = { records: fc.nat(20), bytes: fc.nat(9000), ms: time }
@@ -134,7 +139,7 @@ export function anyStory(random: Random, isAtLimits = false): fc.Arbitrary<Itera
     [3, fc.record({ type: type('read on'), topic, windows: fc.integer({ min: 1, max: 4 }) })],
     [3, fc.record({ type: type('read by time'), topic, time })],
     [4, trim],
-    [3, fc.record({ type: type('retain'), topic, ...limits }, { requiredKeys: ['type', 'topic'] })],
+    [3, fc.record({ type: type('retain'), topic, ...limits }, { requiredKeys: ['type', 'topic'] }).map(sized)],
     [6, fc.record({ type: type('consume'), topic, group, records: fc.nat(9) })],
     [3, fc.record({ type: type('seek'), topic, group, part, isStale: fc.boolean() }).map(maybeAsOperator)],
     [3, compactCursors],

@@ -38,8 +38,8 @@ export type Action =
   /** Continues the current reader for `windows` reads. */
   | { type: 'read on'; topic: number; windows: number }
   | { type: 'read by time'; topic: number; time: number }
-  | { type: 'trim'; topic: number; part: number }
-  | { type: 'retain'; topic: number; records?: number; bytes?: number; ms?: number }
+  | { type: 'trim'; topic: number; part: number; restBytes?: 0 }
+  | { type: 'retain'; topic: number; records?: number; bytes?: number; ms?: number; restBytes?: 0 }
   /** Appends sealed segments of keyed records, so that there is something to compact. */
   | { type: 'append segments'; topic: number; segments: number; records: number; key: number }
   /** Compacts for at most `steps` steps. If `beside` is set, the writer fails after the compaction has made that many file system calls. */
@@ -171,7 +171,7 @@ function performFallibly(action: Fallible, log: LogInUse): void {
     case 'read by time':
       return partition.readers.checkTime(action.time)
     case 'trim':
-      return trim(partition, within(partition, action.part))
+      return trim(partition, within(partition, action.part), action.restBytes)
     case 'append segments':
       for (let segment = 0; segment < action.segments; segment++) {
         // Every third segment has tombstones.
@@ -187,7 +187,7 @@ function performFallibly(action: Fallible, log: LogInUse): void {
       return compress(partition, action.choice, action.beside)
     case 'retain': {
       const { records, bytes, ms } = action
-      return retain(partition, { records, bytes, ms }, TIMES)
+      return retain(partition, { records, bytes, ms }, TIMES, action.restBytes)
     }
     case 'consume': {
       const from = log.cursors.at(topic, GROUPS[action.group % GROUPS.length], number)

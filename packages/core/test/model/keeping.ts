@@ -9,17 +9,14 @@ import { require } from './read-partition.js'
 
 // Partition maintenance outside the writer, with the same steps as the host and its thread pool.
 
-const restBytesOf = ({ point }: PartitionInUse): number => (point.offset % 2 === 0 ? 0 : Number.POSITIVE_INFINITY)
-
-export function trim(partition: PartitionInUse, before: number): void {
+export function trim(partition: PartitionInUse, before: number, restBytes = Infinity): void {
   partition.makeSure()
-  forget(partition, before, restBytesOf(partition))
+  forget(partition, before, restBytes)
 }
 
-export function retain(partition: PartitionInUse, retention: Retention, nowMs: number): void {
+export function retain(partition: PartitionInUse, retention: Retention, nowMs: number, restBytes = Infinity): void {
   partition.makeSure()
   const { model, options, point } = partition
-  const restBytes = restBytesOf(partition)
   const { offsetFirst } = decideRetention(options.disk, options.directory, point, retention, { nowMs }, restBytes)
   if (offsetFirst > model.first) checkPlan(partition, offsetFirst, retention, nowMs)
   forget(partition, offsetFirst, restBytes)

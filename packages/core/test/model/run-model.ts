@@ -33,7 +33,7 @@ export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: stri
   })
   const property = fc.property(
     setting,
-    anyStory(randomOf(seed), isAtLimits),
+    anyStory(randomOf(seed), isAtLimits, seed % 4 === 3),
     ({ seed: diskSeed, kinds, first }, story) => {
       const disk = new SimulatedDisk(randomOf(diskSeed))
       disk.trace = trace

@@ -118,11 +118,10 @@ export class SimulatedPartition {
       sealUnlessTrimmed(fs, this.directory, rolled, now(), () => this.offsetFirst)
   }
 
-  trim(offsetFirst: number): void {
+  trim(offsetFirst: number, isLarge = false): void {
     writeState(this.#host.fs, this.directory, { offsetFirst })
     removeTrimmed(this.#host.fs, this.directory, this.point.baseOffset)
-    // Every other trim treats the segments as large, so that even the newest are removed.
-    if (offsetFirst % 2 === 1 && this.point.offset === this.log.offsetNext) {
+    if (isLarge && this.point.offset === this.log.offsetNext) {
       this.log.rollIfTrimmed(0)
       this.seal()
       this.acknowledge()

@@ -25,18 +25,22 @@ const TOPICS: Record<string, TopicRequest> = {
 const NAMES = Object.keys(TOPICS)
 const TURNS = 40
 
+/** Whether a trim treats the segments as large, and so removes even the newest. */
+const hasLargeSegments = (seed: number): boolean => seed % 4 === 3
+
 export const runStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
-  new Story(randomOf(seed), counts, trace, false).run()
+  new Story(randomOf(seed), counts, trace, false, hasLargeSegments(seed)).run()
 
 /** Like `runStory`, but objects also vanish while their records are still on disk. */
 export const runVanishingStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
-  new Story(randomOf(seed), counts, trace, true).run()
+  new Story(randomOf(seed), counts, trace, true, hasLargeSegments(seed)).run()
 
 class Story {
   readonly #random: Random
   readonly #counts: TortureCounts
   readonly #trace: Trace | undefined
   readonly #world: World
+  readonly #isLarge: boolean
   readonly #hasLosses: boolean
   /** The bucket lacks an object, so its commits are not required to be restorable. */
   #isIncomplete = false
@@ -52,7 +56,8 @@ class Story {
   /** Steps that the log may still take in this turn. */
   #stepsLeft = 0
 
-  constructor(random: Random, counts: TortureCounts, trace: Trace | undefined, hasLosses: boolean) {
+  constructor(random: Random, counts: TortureCounts, trace: Trace | undefined, hasLosses: boolean, isLarge: boolean) {
+    this.#isLarge = isLarge
     this.#hasLosses = hasLosses
     this.#random = random
     this.#counts = counts
@@ -278,7 +283,7 @@ class Story {
     } else if (chance < 0.3) {
       const offset = partition.offsetFirst + below(random, partition.point.offset - partition.offsetFirst + 1)
       this.#count('trim', `${name}/${index} at ${offset}`)
-      partition.trim(offset)
+      partition.trim(offset, this.#isLarge)
       const { trims } = topic.partitions[index]
       trims.set(offset, trims.get(offset) ?? ++history.moment)
     } else if (chance < 0.4) {

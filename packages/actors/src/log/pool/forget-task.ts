@@ -16,7 +16,7 @@ import {
 // offset, the writer makes it durable, the host publishes it to all threads, and `remove` deletes the files.
 
 /** For `restBytes`, see `trimmedRest`. */
-export type ForgetRequest = { partitionDirectory: string; open: OpenPlace; restBytes: number } & (
+export type ForgetRequest = { partitionDirectory: string; open: OpenPlace; restBytes?: number } & (
   | { step: 'retain'; retention: Retention; times: KnownTimes }
   | { step: 'trim'; before: number | { timestampMs: number } }
   | { step: 'remove' }
@@ -38,7 +38,7 @@ export interface ForgetReply {
 }
 
 export function forget(fs: FileSystem, request: ForgetRequest): ForgetReply {
-  const { partitionDirectory: directory, open, restBytes } = request
+  const { partitionDirectory: directory, open, restBytes = Number.POSITIVE_INFINITY } = request
   if (request.step === 'remove') {
     return {
       offsetFirst: loadState(fs, directory).offsetFirst,

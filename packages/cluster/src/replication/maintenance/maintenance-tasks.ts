@@ -59,7 +59,7 @@ export interface CleanupResult {
   /** See `segmentAgeMs`. */
   openAgeMs: number | undefined
   /** Whether trimmed segments remain that the replica should remove. */
-  hasRest: boolean
+  hasRest?: boolean
 }
 
 export interface RewriteRequest {
