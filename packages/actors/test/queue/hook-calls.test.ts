@@ -4,6 +4,7 @@ import { withTestKit } from '#actors/index.js'
 import type { SentJob } from '#actors/log/common/queue.js'
 import { JobHooks } from '#actors/log/queue/job-hooks.js'
 import { checkWork } from '#actors/log/queue/queue-options.js'
+import { RoomWait } from '#actors/log/queue/room-wait.js'
 import { ThreadWatch, type Watched } from '#actors/log/queue/thread-watch.js'
 import { CODECS } from '#actors/log/values/codec.js'
 import { openInlineLog, readAll } from '../log/fixture.js'
@@ -37,7 +38,8 @@ test.for(['before', 'after'])('a running job is not blamed if a hook blocks %s a
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BLOCK_MS)
   }
   const options = checkWork(() => {}, { onDone }, 'jobs')
-  const host = { topic: 'jobs', codec: CODECS.json, options, watch, wordAt: -1, isCausedByShutdown: () => false }
+  const room = new RoomWait(topic.parts.client, 'jobs')
+  const host = { topic: 'jobs', codec: CODECS.json, options, watch, room, wordAt: -1, isCausedByShutdown: () => false }
   const done: SentJob = {
     job: 1,
     state: 'done',

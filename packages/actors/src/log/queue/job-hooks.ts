@@ -3,30 +3,33 @@ import { inNoContext } from '../../runtime/async-context.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { after } from '../../runtime/timers.js'
 import { inTraceOf } from '../../runtime/tracing/records.js'
-import { HOOK_MS_MAX, type Notice, ON_DONE, ON_FAILED, type SentJob } from '../common/queue.js'
+import { isLackOfRoom } from '../common/disk-room.js'
+import { HOOK_MS_MAX, type Notice, ON_DONE, ON_FAILED, REQUEST_JOBS_MAX, type SentJob } from '../common/queue.js'
 import { summaryOf } from '../groups/each/each-options.js'
 import type { RunHost } from './job-run.js'
 import { jobInfoOf } from './job-values.js'
 import { headersOf, JOB_HEADERS } from './service/queue-format.js'
 import type { Watched } from './thread-watch.js'
 
-type HookHost = Pick<RunHost, 'topic' | 'codec' | 'options' | 'watch' | 'wordAt' | 'isCausedByShutdown'>
+type HookHost = Pick<RunHost, 'topic' | 'codec' | 'options' | 'watch' | 'room' | 'wordAt' | 'isCausedByShutdown'>
 
 /** Calls a worker's `onDone` and `onFailed`, beside its jobs. */
 export class JobHooks {
   /** See `TakeRequest.hooks`. */
   readonly bits: number
-  /** For the next report. */
-  readonly heard: Notice[] = []
+  /** For the next report; see `ReportRequest`. */
+  readonly #heard: Notice[] = []
+  #awaitsRoom = false
   readonly #host: HookHost
   readonly #onEnded: () => void
-  /** The calls that have yet to end, with their time limits. */
+  /** The calls that have yet to end, with their time limits, and those that wait for room, with their pauses. */
   readonly #calls = new Map<Watched, Timer>()
   /** Their notices. */
   readonly #notices = new Set<string>()
   #hasWarned = false
+  #isClosed = false
 
-  /** `onEnded` is called when a call has ended. */
+  /** `onEnded` is called when there is something to report. */
   constructor(host: HookHost, onEnded: () => void) {
     const { onDone, onFailed } = host.options
     this.bits = (onDone === undefined ? 0 : ON_DONE) | (onFailed === undefined ? 0 : ON_FAILED)
@@ -38,9 +41,21 @@ export class JobHooks {
     return this.#calls.size > 0
   }
 
+  get hasNews(): boolean {
+    return this.#heard.length > 0 || this.#awaitsRoom
+  }
+
+  /** Returns the fields of the next report. */
+  takeNews(): { hooks: number; heard: Notice[]; awaitsRoom?: true } {
+    const news = { hooks: this.bits, heard: this.#heard.splice(0, REQUEST_JOBS_MAX) }
+    if (!this.#awaitsRoom) return news
+    this.#awaitsRoom = false
+    return { ...news, awaitsRoom: true }
+  }
+
   /** Does nothing if the worker lacks that hook. A job that `isOwn` has just finished in this worker. */
   call(sent: SentJob, isOwn: boolean): void {
-    const { topic, codec, options, watch, wordAt } = this.#host
+    const { topic, codec, options, watch, room, wordAt } = this.#host
     const name = sent.state === 'done' ? 'onDone' : 'onFailed'
     const [hook, key] = [options[name], `${sent.job} ${sent.timeMs}`]
     // A new service delivers again what its predecessor has not seen confirmed.
@@ -55,19 +70,39 @@ export class JobHooks {
       hasEnded = true
       this.#forget(call)
       this.#notices.delete(key)
-      if (isHeard) this.heard.push([sent.job, sent.timeMs])
+      if (isHeard) this.#heard.push([sent.job, sent.timeMs])
       if (isHeard && problem !== undefined) this.#maybeWarn(`${name} ${problem} for job ${shown(id)}`)
       this.#onEnded()
     }
-    // After a failure that the shutdown may have caused, another worker repeats the call.
-    const fail = (error: unknown): void => end(`has thrown ${summaryOf(error)}`, !this.#host.isCausedByShutdown(error))
+    const repeatLater = (isRefused: boolean): void => {
+      if (hasEnded || this.#isClosed) return
+      hasEnded = true
+      this.#forget(call)
+      this.#notices.add(key)
+      const pauseMs = room.pauseMs()
+      if (isRefused) room.noteRefusal(pauseMs)
+      const timer = after(pauseMs, () => this.#calls.delete(call) && this.call(sent, true))
+      this.#calls.set(call, timer)
+      this.#awaitsRoom = true
+      this.#onEnded()
+    }
+    const fail = (error: unknown): void => {
+      // After a failure that the shutdown may have caused, another worker repeats the call.
+      const isHeard = !this.#host.isCausedByShutdown(error)
+      if (isHeard && isLackOfRoom(error)) repeatLater(true)
+      else end(`has thrown ${summaryOf(error)}`, isHeard)
+    }
     inNoContext(() => {
       try {
-        watch.begin(call)
+        const startedMs = watch.begin(call)
         const called = inTraceOf({ headers: headersOf(sent.record?.[JOB_HEADERS] ?? null) }, () => hook(job))
         if (typeof (called as PromiseLike<unknown> | undefined)?.then !== 'function') return end()
         watch.look()
-        const timer = after(HOOK_MS_MAX, () => end(`has not ended within ${HOOK_MS_MAX / 1000} s`))
+        const timer = after(HOOK_MS_MAX, () => {
+          watch.noteStray(called)
+          if (room.hasWaitedSince(startedMs)) repeatLater(false)
+          else end(`has not ended within ${HOOK_MS_MAX / 1000} s`)
+        })
         this.#calls.set(call, timer)
         this.#notices.add(key)
         Promise.resolve(called).then(() => end(), fail)
@@ -91,6 +126,7 @@ export class JobHooks {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const call of this.#calls.keys()) this.#forget(call)
   }
 }
