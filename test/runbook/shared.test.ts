@@ -81,7 +81,7 @@ test(`${unanswered.title}: calls continue once it is resumed or ended`, { tags: 
   await expect.poll(() => mails.counts()).toMatchObject({ waiting: 0, running: 0, done: 4 })
 })
 
-test(`${died.title}: its job runs again, and fails if it kills three workers`, async () => {
+test(`${died.title}: its job runs again, and fails if it kills five workers`, async () => {
   const { data, run, startWorker } = createSite()
   const mails = await (await openShared(data)).queue('mails')
   const queue = (command: string) =>
@@ -89,7 +89,7 @@ test(`${died.title}: its job runs again, and fails if it kills three workers`, a
   await mails.add('crash', { id: 'big' })
   expect(await queue('describe')).not.toContain('process')
 
-  for (let crashes = 0; crashes < 3; crashes++) await once(startWorker(), 'exit')
+  for (let crashes = 0; crashes < 5; crashes++) await once(startWorker(), 'exit')
 
   const worker = startWorker('fixed')
   await expect(mails.result('big')).rejects.toMatchObject({ code: 'JOB_FAILED' })

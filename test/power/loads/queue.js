@@ -67,7 +67,7 @@ export async function queue({ walrus, promises, forever }) {
       await auditJobs(promises, queue)
       const worker = work()
       for (const [id, state] of promises.marked('added', 0)) {
-        // A job fails if it was running at three kills or power failures in a row.
+        // A job fails if it was running at five kills or power failures in a row.
         if (state === null)
           await queue.result(String(id)).catch((error) => assert.match(error.message, /HANDLER_CRASHED/))
       }
