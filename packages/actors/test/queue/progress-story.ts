@@ -6,6 +6,7 @@ import path from 'node:path'
 import { encodeBatch, readWholeFile, systemErrorCode, type Timer, verifyPartition } from '@walrus-log/core'
 import {
   type JobState,
+  type Outcome,
   QUEUE_HEADER,
   type QueueAnswer,
   type QueueLog,
@@ -27,6 +28,7 @@ export const FAULTS = [
   'the queue fills the disk, and results are larger than inputs',
   'another program fills the disk',
   'another program keeps filling the disk',
+  'jobs add jobs on a full disk, and some run for hours',
   'a damaged batch',
   'a missing segment',
   'slow commits',
@@ -39,13 +41,18 @@ const RESUME_MS = 10_000
 /** A worker's round is a report and a take. On a full disk, each may wait for a turn that copies jobs. */
 const COMMITS_PER_ROUND = 6
 const FAULT_MS = 60_000
+/** The longest pause of a job that has met a full disk, unless the backlog is large. */
+const POSTPONED_MS = 20_000
 const WEEK_MS = 7 * 86_400_000
 
 interface Job {
   readonly id: string
   readonly tenant: string
   readonly readyMs: number
+  /** Its handler adds a job, or outlasts the story. */
+  readonly does: 'add' | 'run on' | undefined
   starts: number
+  postponements: number
 }
 
 /** One life of the process. */
@@ -97,6 +104,10 @@ export class ProgressStory {
   /** Starts then wait while the backlog is copied forward, for which the manual has no bound. */
   get #hasLargeResults(): boolean {
     return this.#fault.includes('results')
+  }
+
+  get #usesLog(): boolean {
+    return this.#fault.startsWith('jobs add')
   }
 
   #say(line: string): void {
@@ -182,7 +193,7 @@ export class ProgressStory {
   }
 
   /** Returns false if the disk is full. */
-  #add(afterMs?: number): boolean {
+  #add(afterMs?: number, does?: Job['does']): boolean {
     const [id, tenant] = [`job ${this.#added++}`, `tenant ${below(this.#random, this.#tenants)}`]
     const nowMs = this.#clock.dateMs()
     const dueAt = afterMs === undefined ? undefined : nowMs + afterMs
@@ -200,7 +211,8 @@ export class ProgressStory {
     } finally {
       for (const wake of watchers) if (watchers.delete(wake)) wake()
     }
-    if (afterMs !== WEEK_MS) this.#jobs.set(id, { id, tenant, readyMs: dueAt ?? nowMs, starts: 0 })
+    if (afterMs !== WEEK_MS)
+      this.#jobs.set(id, { id, tenant, readyMs: dueAt ?? nowMs, does, starts: 0, postponements: 0 })
     return true
   }
 
@@ -208,14 +220,15 @@ export class ProgressStory {
   async #addBacklog(count: number): Promise<void> {
     for (let left = count; left > 0; left--) {
       await this.#clock.pass(2)
-      if (!this.#add(this.#random() < 0.15 ? 1 + 2 * below(this.#random, 40) : undefined)) break
+      const does = !this.#usesLog ? undefined : left % 40 === 0 ? 'run on' : left % 3 === 0 ? undefined : 'add'
+      if (!this.#add(this.#random() < 0.15 ? 1 + 2 * below(this.#random, 40) : undefined, does)) break
       // The service does not always run.
       if (this.#random() < 0.02) void this.#send({ op: 'counts' }).catch(() => {})
     }
     await this.#clock.pass(100)
   }
 
-  /** A worker in another process. It runs each take's jobs at once, and repeats a failed request as `QueueWorker` does. */
+  /** A worker in another process. It runs each take's jobs at once. It postpones those that meet a full disk, and repeats a failed request, as `QueueWorker` does. */
   async #work(): Promise<void> {
     const worker = 1
     const pause = (): Promise<undefined> => this.#clock.sleep(1000).then(() => undefined)
@@ -223,28 +236,36 @@ export class ProgressStory {
       if (!this.#isOver) void this.#send({ op: 'beat', worker, host: 'host', pid: 1 }).catch(pause).then(beat)
     }
     beat()
-    const idle = {
-      worker,
-      parallel: this.#parallel,
-      running: [],
-      ending: [],
-      knowsSuspects: false,
-      takesSuspect: false,
-    }
+    const idle = { worker, ending: [], knowsSuspects: false, takesSuspect: false }
+    const running: number[] = []
     for (let sequence = 1; !this.#isOver; sequence++) {
-      const grants = grantsOf((await this.#send({ op: 'take', ...idle, sequence }).catch(pause)) ?? null)
-      for (const [, , , record] of grants) {
+      // The long jobs have slots of their own.
+      const take = { ...idle, sequence, running: [...running], parallel: this.#parallel + running.length }
+      const outcomes: Outcome[] = []
+      for (const [number, , , record, mark] of grantsOf(
+        (await this.#send({ op: 'take', ...take }).catch(pause)) ?? null,
+      )) {
         const job = this.#jobs.get(record?.[0] ?? '')
         if (job !== undefined && job.starts++ === 0) this.#started.push(job)
+        if (job?.does === 'run on') running.push(number)
+        else if (job?.does !== 'add' || this.#add()) outcomes.push([number, sequence, 'done', 0, this.#result, mark])
+        else
+          outcomes.push([
+            number,
+            sequence,
+            'postpone',
+            Math.min(1000 * 2 ** job.postponements++, POSTPONED_MS),
+            null,
+            mark,
+          ])
       }
-      const outcomes = grants.map(([job, , , , mark]) => [job, sequence, 'done', 0, this.#result, mark]) as never
-      while (grants.length > 0 && !this.#isOver)
+      while (outcomes.length > 0 && !this.#isOver)
         if ((await this.#send({ op: 'report', worker, outcomes, progress: [] }).catch(pause)) === null) break
     }
   }
 
   get #left(): Job[] {
-    return [...this.#jobs.values()].filter(({ starts }) => starts === 0)
+    return [...this.#jobs.values()].filter(({ starts, postponements }) => starts === postponements)
   }
 
   async #requireProgress(when: string, resumeMs = RESUME_MS, jobs = this.#left.length): Promise<void> {
@@ -293,11 +314,20 @@ export class ProgressStory {
       await this.#clock.pass(FAULT_MS)
       await this.#ask({ op: 'counts' })
       assert(this.#started.length > 0, 'no job starts while another program fills the disk')
+    } else if (this.#usesLog) {
+      await this.#clock.pass(RESUME_MS + (this.#jobs.size * COMMITS_PER_ROUND * this.#commitMs) / this.#parallel)
+      assert(
+        this.#left.every(({ starts }) => starts > 0),
+        'postponed or long jobs hold up others on the full disk',
+      )
+      await this.#clock.pass(FAULT_MS)
     } else await this.#requireProgress('on the full disk', this.#hasLargeResults ? FAULT_MS : RESUME_MS)
     assert(this.#replays <= 2, `the service has replayed its log ${this.#replays} times`)
     isFilling = false
     if (isOwn) await this.#clear('done')
     else disk.freeBlocks = Number.MAX_SAFE_INTEGER
+    if (this.#usesLog)
+      await this.#requireProgress('after space was freed', POSTPONED_MS + RESUME_MS, 2 * this.#left.length)
     await this.#requireAdds(isOwn ? 'after the done jobs were cleared' : 'after space was freed')
   }
 
@@ -364,8 +394,8 @@ export class ProgressStory {
       this.#life.isOver = true
     }
     const lastReadyMs = new Map<string, number>()
-    for (const { id, tenant, readyMs, starts } of this.#started) {
-      assert.equal(starts, 1, `${id} has started ${starts} times`)
+    for (const { id, tenant, readyMs, starts, postponements } of this.#started) {
+      assert.equal(starts, 1 + postponements, `${id} has started ${starts} times`)
       assert(readyMs >= (lastReadyMs.get(tenant) ?? 0), `${id} has started after a job that was ready later`)
       lastReadyMs.set(tenant, readyMs)
     }

@@ -12,6 +12,7 @@ import { addressOf, CLIENT_PORT } from '../world/world.js'
 // These are imported on first use. Load them now, so that the imports do not wait for the real disk.
 import '@walrus-log/actors/internal/log/host/services/host-queues.js'
 import '@walrus-log/actors/internal/log/queue/job-queue.js'
+import '@walrus-log/actors/internal/log/schedule/scheduler.js'
 
 const WAIT_MS_MAX = 60_000
 export const PAUSE_MS = 50
@@ -21,12 +22,17 @@ export interface Process {
   run<Result>(use: (walrus: Walrus) => Result | Promise<Result>): Promise<Result>
   /** For the code that runs in the process. */
   pause(): Promise<void>
+  sleep(ms: number): Promise<void>
   kill(): Promise<void> | void
 }
 
 export interface Stage<Started = Process> {
   start(): Promise<Started>
   pass(ms: number): Promise<unknown>
+  /** With `timeoutMs`, a plain log would start a real thread. */
+  readonly hasTimeouts: boolean
+  /** Takes all free space, until the returned function is called. The test kit has no disk. */
+  fillDisk?(): () => void
 }
 
 export interface Stoppable extends Process {
@@ -42,7 +48,15 @@ export interface SharedStage extends Stage<Stoppable> {
 
 export type Play<Kind> = (check: (stage: Kind) => Promise<void>) => Promise<void>
 
-const pause = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, PAUSE_MS))
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms))
+const pause = (): Promise<void> => sleep(PAUSE_MS)
+
+function fill(disks: { bytesFree: number }[]): () => void {
+  for (const disk of disks) disk.bytesFree = 0
+  return () => {
+    for (const disk of disks) disk.bytesFree = Number.POSITIVE_INFINITY
+  }
+}
 
 export const inKit: Play<Stage> = (check) =>
   withTestKit((kit) =>
@@ -50,8 +64,10 @@ export const inKit: Play<Stage> = (check) =>
       start: async () => ({
         run: async (use) => kit.until(Promise.resolve(use(kit.walrus)), WAIT_MS_MAX),
         pause: () => kit.sleep(PAUSE_MS),
+        sleep: kit.sleep,
         kill: kit.crash,
       }),
+      hasTimeouts: true,
       pass: kit.advance,
     }),
   )
@@ -83,8 +99,10 @@ export const onPlainLog: Play<Stage> = (check) =>
     check({
       async start() {
         const { thread, opened } = host.openElsewhere('plain', {})
-        return { run: runner(host, thread, await finished(host, opened)), pause, kill: thread.end }
+        return { run: runner(host, thread, await finished(host, opened)), pause, sleep, kill: thread.end }
       },
+      hasTimeouts: false,
+      fillDisk: () => fill([...host.elsewhere.values()]),
       pass: (ms) => host.pass(ms),
     }),
   )
@@ -100,6 +118,7 @@ export const onSharedLog: Play<SharedStage> = (check) =>
               resolve({
                 run: runner(host, sharer.main, walrus),
                 pause,
+                sleep,
                 kill: () => host.kill(sharer),
                 stop: (what) => host.suspend(what === 'process' ? [sharer.main, sharer.forwarder] : [sharer.main]),
               }),
@@ -107,6 +126,8 @@ export const onSharedLog: Play<SharedStage> = (check) =>
           ),
         ),
       pass: (ms) => host.pass(ms),
+      hasTimeouts: true,
+      fillDisk: () => fill([host.disk]),
       async serviceOf() {
         const owner = host.owner!
         return { kill: () => host.kill(owner), stop: () => host.suspend([owner.main, owner.forwarder]) }
@@ -128,11 +149,14 @@ export const onCluster: Play<SharedStage> = (check) =>
               process.run(async (walrus) => use(walrus)),
             ),
           pause,
+          sleep,
           kill: () => process.kill(),
           stop: (what) => process.stall(what === 'event loop'),
         }
       },
       pass: (ms) => world.pass(ms),
+      hasTimeouts: true,
+      fillDisk: () => fill(world.nodes.map(({ disk }) => disk)),
       async serviceOf(queue) {
         const leader = await holderOf(queue)
         return {

@@ -59,11 +59,12 @@ export class OneHost {
   /** Receives the events of all processes. */
   onEvent: (event: WalrusEvent, sharer: Sharer) => void = () => {}
   readonly stores: SimulatedStores
+  /** The disks of other hosts, by name. */
+  readonly elsewhere = new Map<string, SimulatedDisk>()
   readonly #random: Random
   readonly #options: OpenOptions
   readonly #uninstall = installVirtualTime()
   readonly #hosts = new SimulatedHosts()
-  readonly #elsewhere = new Set<string>()
   readonly #consumers = new Set<string>()
   readonly #declared = new Map<Thread, Parameters<SharedMachine['declare']>[0]>()
   #listener: { thread: Thread; accept(channel: Channel): void; hasKnocked: boolean } | undefined
@@ -86,11 +87,11 @@ export class OneHost {
   /** Opens a plain log in a process of another host, which keeps its disk. It ends when its thread does. */
   openElsewhere(name: string, options: OpenOptions): { thread: Thread; opened: Promise<Walrus> } {
     const root = path.join(DISKS, name, 'data')
-    if (!this.#elsewhere.has(name)) {
+    if (!this.elsewhere.has(name)) {
       const disk = new SimulatedDisk(this.#random)
       disk.makeDirectory(root)
       this.stores.mount(root, disk)
-      this.#elsewhere.add(name)
+      this.elsewhere.set(name, disk)
     }
     const thread = new Thread(this.clock, this.#random)
     const opened = new Promise<Walrus>((resolve) => thread.post(() => resolve(this.#hosts.openMounted(root, options))))
