@@ -72,6 +72,7 @@ export class ApplicationStory {
       }
       workers.books = queues.books.work(handle, {
         parallel: 20,
+        onFailed,
         timeoutMs: this.#stage.hasTimeouts ? BOOK_TIMEOUT_MS : undefined,
       })
       workers.pages = queues.pages.work(handle, { parallel: 4 })
@@ -171,9 +172,9 @@ export class ApplicationStory {
         for (const { keyText } of batch) letters.add(keyText)
     })
     for (const [id, { queue, input }] of this.#jobs) {
-      const { state, attempts, error } = (await run(() => queues[queue].get(id))) ?? {}
+      const { state = 'gone', attempts, error } = (await run(() => queues[queue].get(id))) ?? {}
       if (input.fault === 'fail') {
-        assert(letters.has(id), `${id} has failed without a dead letter`)
+        assert(queue !== 'mails' || letters.has(id), `${id} has failed without a dead letter`)
         assert(this.#hookCrashes || this.#jobs.has(`alert of ${id}`), `${id} has failed without its hook's job`)
       } else if (input.fault === 'crash') assert.match(`${error}`, /HANDLER_CRASHED/, `${id} is ${state}`)
       else if (input.ms === VIDEO_MS && state === 'running') continue
@@ -197,6 +198,8 @@ export class ApplicationStory {
     for (const kind of writes)
       await this.#addAll('books', 3 + below(this.#random, 8), `book with ${kind}`, { ms: 1000, writes: kind }, 1)
     await this.#addAll('mails', failures, 'bad mail', { ms: 1000, fault: 'fail', text: TEXT }, 1)
+    // Without a dead letter to wait for, their hooks meet the full disk.
+    await this.#addAll('books', failures, 'bad book', { ms: 1000, fault: 'fail' }, 1)
     // These need no room, but are behind all the others.
     await this.#addAll('books', 5, 'thin book', {})
     await this.#addAll('mails', 5, 'short mail', {})
@@ -235,7 +238,7 @@ export class ApplicationStory {
       await this.#replace(0)
       await this.#pass(HOUR_MS, () => this.#starts.get('video 0')!.length > this.#killsMs.length)
       // Each second beside the video delays it by ten more.
-      if (kills <= 2) await this.#serve(`with ${kills - 1} kills to come`, kills === 1 ? 3 : 1)
+      if (this.#killsMs.length > 1) await this.#serve(`with ${kills - 1} kills to come`, kills === 1 ? 3 : 1)
     }
     if (isSeenThrough) await this.#stage.pass(VIDEO_MS)
     const [{ run, queues }] = this.#members
