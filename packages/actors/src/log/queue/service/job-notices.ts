@@ -89,7 +89,7 @@ export class JobNotices {
     return this.#holds.get(job)?.finishedMs !== table.double(table.slotOf(job), TIME_MS)
   }
 
-  /** Call when a worker's report is refused. Its confirmations wait behind that, so they are not overdue. */
+  /** Call when a worker's report is refused, or its hooks wait for room. Its confirmations are then not overdue. */
   renew(worker: number, nowMs: number): void {
     if (!this.#held.has(worker)) return
     for (const [job, hold] of [...this.#holds]) {
