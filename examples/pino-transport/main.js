@@ -6,10 +6,29 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import pino from 'pino'
 import { Walrus } from 'walrus-log'
+import { endTransport } from './walrus-transport.js'
 
 const REQUESTS = 20_000
 const WARN = 40
 const SLOW_MS = 240
+
+// Without a listener, these signals would end the process at once.
+const stopping = new AbortController()
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => stopping.abort())
+
+/** @param {import('pino').Logger} logger */
+async function serve(logger) {
+  logger.info('open for business')
+  for (let request = 0; request < REQUESTS && !stopping.signal.aborted; request++) {
+    const ms = Math.round(20 + 230 * Math.abs(Math.sin(request / 1_000)))
+    const line = { url: `/basket/${request % 97}`, ms }
+    if (ms > SLOW_MS) logger.warn(line, 'slow')
+    else logger.info(line, 'served')
+    // Yields to the event loop now and then, as a real application would.
+    if (request % 500 === 0) await new Promise((resolve) => setImmediate(resolve))
+  }
+  logger.info('closed')
+}
 
 // Pass a directory to keep the log after the run.
 const { positionals } = parseArgs({ allowPositionals: true })
@@ -31,21 +50,15 @@ try {
   // The transport needs this thread's event loop to attach to the log. pino blocks the loop while it flushes, so attach first.
   await once(transport, 'ready')
   const logger = pino({ name: 'shop' }, transport)
-  logger.info('open for business')
-  for (let request = 0; request < REQUESTS; request++) {
-    const ms = Math.round(20 + 230 * Math.abs(Math.sin(request / 1_000)))
-    const line = { url: `/basket/${request % 97}`, ms }
-    if (ms > SLOW_MS) logger.warn(line, 'slow')
-    else logger.info(line, 'served')
-    // Yields to the event loop now and then, as a real application would.
-    if (request % 500 === 0) await new Promise((resolve) => setImmediate(resolve))
+  try {
+    await serve(logger)
+  } catch (error) {
+    logger.fatal(error)
+    throw error
+  } finally {
+    // End the transport before the log closes, also after an error or a signal. Otherwise the last lines are lost.
+    await endTransport(transport)
   }
-  logger.info('closed')
-  // The transport's thread does not keep the process alive, so reference it until it has written everything.
-  const thread = /** @type {{ ref(): void }} */ (/** @type {unknown} */ (transport))
-  thread.ref()
-  transport.end()
-  await once(transport, 'close')
 
   let total = 0
   let warnings = 0
