@@ -22,7 +22,7 @@ import {
   hasSealed,
   requireEarlierBackup,
 } from './backup-partition.js'
-import { type Cut, type CutPartition, type CutTopic, changesTooFast, cutLog, isGone } from './cut.js'
+import { type Cut, type CutPartition, type CutTopic, changesTooFast, cutLog, isGone, pinnedFilesMax } from './cut.js'
 import { registerClusterProducers } from './node-copy.js'
 import { dropStage, finishStagedBackup, StagedBackup } from './staged-backup.js'
 import { isIncomplete, markComplete, markIncomplete, missingPartitions, stoppedNodeWarning } from './whole-backup.js'
@@ -101,15 +101,17 @@ export function* backupLog(options: BackupOptions): Generator<BackupProgress, Ba
 }
 
 function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
-  const { fs, directory, target, filesMax, isPartial = false, isOfStoppedNode = false } = options
+  const { fs, directory, target, isPartial = false, isOfStoppedNode = false } = options
+  let filesMax = options.filesMax ?? pinnedFilesMax()
   // Finish the deletions of an interrupted run.
   new TopicStore(fs, target).finishDeletions()
   const progress: BackupProgress = { bytes: 0, bytesTotal: 0 }
   const tally: BackupTally = { copied: 0, kept: 0, bytes: 0 }
   let kept: number | undefined
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    const cut = cutLog({ fs, directory, filesMax, copyOf: (...segment) => copyOfSegment(options, ...segment) })
+    let cut: Cut | undefined
     try {
+      cut = cutLog({ fs, directory, filesMax, copyOf: (...segment) => copyOfSegment(options, ...segment) })
       const isComplete = yield* copyCut(options, cut, progress, tally)
       // Keep the first round's count, because later rounds also count the segments that earlier rounds copied.
       kept ??= tally.kept
@@ -124,8 +126,12 @@ function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupRepor
       if (isOfIncomplete)
         return { ...report, warning: `${directory} is an incomplete backup, so its copy is marked as incomplete too` }
       return isOfStoppedNode ? { ...report, warning: stoppedNodeWarning(target) } : report
+    } catch (error) {
+      // The application may use most of the descriptors. A cut that pins fewer files is as consistent, but is overtaken more easily.
+      if (filesMax === 0 || !['EMFILE', 'ENFILE'].includes(systemErrorCode(error))) throw error
+      filesMax = Math.floor(filesMax / 4)
     } finally {
-      cut.close()
+      cut?.close()
     }
   }
   throw changesTooFast(directory)
@@ -202,7 +208,12 @@ function* copyPartition(
     if (!isGone(error) && !(isWalrusError(error) && error.code === 'SEGMENT_CORRUPT')) throw error
   }
   // Copy the remaining files now, to shorten the next round. Real corruption throws here.
-  yield* backupPartition({ ...backup, fs }, tally)
+  try {
+    yield* backupPartition({ ...backup, fs }, tally)
+  } catch (error) {
+    // Retention keeps deleting the next segment to copy. The next cut pins that segment.
+    if (!isGone(error) || !fs.exists(backup.target)) throw error
+  }
   return false
 }
 

@@ -13,6 +13,7 @@ import {
 } from '../log/topics/view-topic.js'
 import { loadWatermarks } from '../log/watermarks/watermarks.js'
 import { isDeepEqual } from '../realms.js'
+import { BoundedFileSystem } from '../storage/bounded-file-system.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { lockHolder } from '../storage/lock-holder.js'
 import { type FileBudget, PinnedPartition } from './pinned-partition.js'
@@ -52,8 +53,9 @@ export interface Cut {
   close(): void
 }
 
-/** The default limit on pinned files: a quarter of the usual limit on a process's open files. */
 const FILES_MAX = 256
+/** The default limit on pinned files: a quarter of the process's limit on open files, and at most `FILES_MAX`. */
+export const pinnedFilesMax = (): number => Math.min(Math.floor(BoundedFileSystem.filesMaxOfProcess / 2), FILES_MAX)
 /** The limit on reads of the watermarks. A read takes microseconds, so two reads agree much sooner, even under continuous commits. */
 const READS_MAX = 100_000
 const ATTEMPTS_MAX = 1000
@@ -89,7 +91,7 @@ export function isGone(error: unknown): boolean {
 }
 
 function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | undefined {
-  const { fs, directory, copyOf, filesMax = FILES_MAX } = options
+  const { fs, directory, copyOf, filesMax = pinnedFilesMax() } = options
   const budget: FileBudget = { left: filesMax }
   const names = topicNames(fs, directory)
   const topics = names.map((name): CutTopic => {

@@ -95,6 +95,48 @@ test.each([256, 0])(
   },
 )
 
+test('a backup pins fewer files if the process has few descriptors left, and is still consistent', () => {
+  const { directory, target, work, close } = service()
+  work(60)
+  let open = 0
+  const scarce: FileSystem = Object.assign(new UnsyncedFileSystem(), {
+    open(...args: Parameters<FileSystem['open']>) {
+      if (open === 12) throw Object.assign(new Error('too many open files'), { code: 'EMFILE' })
+      const file = disk.open(...args)
+      const closeFile = file.close.bind(file)
+      open++
+      return Object.assign(file, {
+        close() {
+          open--
+          closeFile()
+        },
+      })
+    },
+  })
+  let steps = 0
+  for (const _ of backupLog({ fs: scarce, directory, target, verify: true, nowMs: 1 })) if (steps++ === 3) work(7)
+  close()
+  expect(open).toBe(0)
+  requireCut(target, 'the backup')
+  requireWholeBackup(disk, target)
+})
+
+test('a backup takes another cut if a trim removes the next segment to copy again and again', () => {
+  const { directory, target, work, close } = service()
+  work(5)
+  let trims = 0
+  const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
+    makeDirectory(folder: string) {
+      if (folder.endsWith(path.join('events', '0', '.copying')) && trims++ < 40) work(4)
+      disk.makeDirectory(folder)
+    },
+  })
+  backUp({ fs: busy, directory, target, filesMax: 0 })
+  close()
+  expect(trims).toBeGreaterThan(40)
+  requireCut(target, 'the backup')
+})
+
 test('a backup completes even if the log is trimmed and compacted after every step', () => {
   const { directory, target, work, close } = service()
   work(5)
