@@ -98,3 +98,7 @@ groups:
         expr: increase((max by (job, topic, group) (walrus_group_dead_letters_total))[1h:1m]) > 0
         annotations:
           summary: "Group {{ $labels.group }} has sent records of {{ $labels.topic }} to its dead letters. See 'Records went to the dead letters' in docs/operating/runbook.md."
+      - alert: WalrusRecordsDropped
+        expr: increase((max by (job, topic, group) (walrus_group_dropped_records_total))[1h:1m]) > 0
+        annotations:
+          summary: "Retention or a trim has removed about {{ $value | humanize }} records of {{ $labels.topic }} that group {{ $labels.group }} had not handled. See 'Dropped records' in docs/operating/monitoring.md."

@@ -201,6 +201,11 @@ function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): 
   const common = { tone: 'warning', link: href('group', { topic, group }) } as const
   const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
   if (summary.blocked) yield ofBlocked(summary.blocked, `It consumes ${topic} for ${group}`, common.link)
+  if (summary.hasNewDrops) {
+    const title = `${group} has lost ${counted(summary.dropped!, 'record')}`
+    const detail = `Retention or a trim removed records of ${topic} before the group had handled them.`
+    yield { ...common, tone: 'bad', icon: 'group', title, detail }
+  }
   if (isHeld) yield ofRunning(group, running, waiting, common.link)
   if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
   else if (retrying > 0)

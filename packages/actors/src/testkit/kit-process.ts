@@ -6,6 +6,7 @@ import { type Machine, thisMachine } from '../log/common/machine.js'
 import { ForwardingLoop } from '../log/forward/forwarding-loop.js'
 import type { ForwardedPartition } from '../log/forward/messages.js'
 import { answerAttachedThreads } from '../log/host/attach/answer-threads.js'
+import { warnOfFailures } from '../log/host/event-warnings.js'
 import { LargeBatches } from '../log/lanes/large-batches.js'
 import type { WriterStart, WriterThreads } from '../log/write/writer-threads.js'
 import { loadPart } from '../runtime/load-part.js'
@@ -49,7 +50,8 @@ export class KitProcess {
     // A real channel would deliver outside virtual time. Without one there is no relay, and entities use their inbox.
     const machine = { ...thisMachine, after: thread.after, openChannel: undefined }
     const start = (writer: WriterStart<ForwardedPartition>) => this.#forward(writer, log, machine)
-    const host = new KitHost({ memory, name: 'the test kit', start, machine, onEvent })
+    const name = 'the test kit'
+    const host = new KitHost({ memory, name, start, machine, onEvent: onEvent ?? warnOfFailures(name) })
     log.onStored = (records, bytes) => host.count(records, bytes)
     const client = new LogClient(memory, claimClient(memory), host, undefined, machine)
     host.begin(client)

@@ -174,7 +174,9 @@ export class MemoryGroups {
         notify: () => {
           for (const member of this.#members.values()) if (member.of === created) member.wake()
         },
-        onMoved: (partition, from, to, reason) => created.moves.push({ partition, from, to, reason }),
+        onMoved: (partition, from, to, reason, dropped) =>
+          created.moves.push({ partition, from, to, reason, ...(dropped !== undefined && { dropped }) }),
+        dateMs: () => Date.now(),
         onIdle: () => {
           if (this.#groups.get(groupKeyText(key)) === created) this.#groups.delete(groupKeyText(key))
         },

@@ -73,6 +73,11 @@ export const METRICS: readonly Metric[] = [
   { name: 'walrus_group_retrying_records', help: 'Records that wait for a retry', isCounter: false },
   { name: 'walrus_group_failed_tries_total', help: 'Failed delivery attempts', isCounter: true },
   { name: 'walrus_group_dead_letters_total', help: 'Records that went to the dead letters', isCounter: true },
+  {
+    name: 'walrus_group_dropped_records_total',
+    help: 'Records that retention or a trim removed before the group had handled them',
+    isCounter: true,
+  },
   ...QUEUE_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
 ]
 
@@ -138,12 +143,13 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
     add('walrus_store_lag_bytes', store.lagBytes, {})
     for (const [method, count] of Object.entries(store.requests)) add('walrus_store_requests_total', count, { method })
   }
-  for (const { topic, group, lag, deliveries } of snapshot.log?.groups ?? []) {
+  for (const { topic, group, lag, dropped = 0, deliveries } of snapshot.log?.groups ?? []) {
     add('walrus_group_lag_records', lag, { topic, group })
     add('walrus_group_waiting_records', deliveries?.waiting ?? 0, { topic, group })
     add('walrus_group_retrying_records', deliveries?.retrying ?? 0, { topic, group })
     add('walrus_group_failed_tries_total', deliveries?.failed ?? 0, { topic, group })
     add('walrus_group_dead_letters_total', deliveries?.deadLetters ?? 0, { topic, group })
+    add('walrus_group_dropped_records_total', dropped, { topic, group })
   }
   for (const { name, of } of QUEUE_METRICS) measured.set(name, snapshot.log?.queues?.flatMap(of) ?? [])
   return measured

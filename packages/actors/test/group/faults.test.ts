@@ -91,7 +91,7 @@ test('a cursor that is before the first offset is moved to that offset and an ev
   const records = await same.consumer('g').read()
   expect(records.map(({ value }) => value)).toEqual(['4', '5', '6', '7'])
   expect(events).toEqual([
-    { type: 'cursor-moved', reason: 'trimmed', topic: 't', partition: 0, group: 'g', from: 1, to: 4 },
+    { type: 'cursor-moved', reason: 'trimmed', topic: 't', partition: 0, group: 'g', from: 1, to: 4, dropped: 3 },
   ])
 })
 

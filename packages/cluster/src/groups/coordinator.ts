@@ -39,7 +39,7 @@ const MEMBERS_RESERVE = 1000
 const MEMBERS_SHARE = 100
 
 export interface GroupCoordinatorOptions {
-  machine: Pick<Machine, 'after' | 'nowMs' | 'random'>
+  machine: Pick<Machine, 'after' | 'nowMs' | 'random'> & Partial<Pick<Machine, 'dateMs'>>
   cursors: Cursors
   /** Resolves once the previous coordinator's members have had time to reconnect. */
   claimed: Promise<void>
@@ -316,7 +316,9 @@ export class GroupCoordinator {
         endsOf: (partition) => endsOf(topic, partition),
         settle: this.#options.settle,
         notify: (_start, id) => this.#members.get(id)?.wake(),
-        onMoved: (partition, from, to, reason) => made.moves.push({ partition, from, to, reason }),
+        onMoved: (partition, from, to, reason, dropped) =>
+          made.moves.push({ partition, from, to, reason, ...(dropped !== undefined && { dropped }) }),
+        dateMs: () => this.#options.machine.dateMs?.() ?? Date.now(),
         onIdle: () => {
           if (this.#groups.get(groupKeyText(key)) === made) this.#groups.delete(groupKeyText(key))
         },

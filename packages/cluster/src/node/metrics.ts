@@ -203,6 +203,11 @@ async function ofGroups({ groups }: MetricSources): Promise<NodeMetric[]> {
     each('walrus_group_retrying_records', 'Records that wait for a retry', 'retrying'),
     each('walrus_group_failed_tries_total', 'Failed delivery attempts', 'failed'),
     each('walrus_group_dead_letters_total', 'Records that went to the dead letters', 'deadLetters'),
+    each(
+      'walrus_group_dropped_records_total',
+      'Records that retention or a trim removed before the group had handled them',
+      'dropped',
+    ),
   ]
 }
 

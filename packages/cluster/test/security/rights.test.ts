@@ -1,6 +1,6 @@
 import { encodeRelayedBatch } from '@walrus-log/actors/internal/log/common/relayed-messages.js'
 import { pack } from '@walrus-log/actors/internal/log/values/msgpack.js'
-import { CursorTable, encodeCursor, NAMED_PRODUCER_ID_MIN, type TopicRequest } from '@walrus-log/core'
+import { CursorTable, encodeCursor, NAMED_PRODUCER_ID_MIN, type TopicRequest, tallyEntry } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import { WriteHold } from '#cluster/backup/write-hold.js'
 import { GroupCoordinator } from '#cluster/groups/coordinator.js'
@@ -238,7 +238,16 @@ describe('commits', () => {
     expect(await outcomes(commits({}, { partition: 1, marks }))).toEqual(['done', 'done'])
   })
 
+  const tally = (change = {}) => tallyEntry({ ...CURSOR, ...change }, { count: 3, to: 5, at: 1 })
+
+  test('a consumer tallies the dropped records of its own group and topic', async () => {
+    expect(await outcomes(commits(tally()))).toEqual(['done', 'done'])
+  })
+
   test.each<[string, Uint8Array]>([
+    ["another group's tally", commits(tally({ group: 'h' }))],
+    ["another topic's tally", commits(tally({ topic: 'fares' }))],
+    ['a long tally', commits({ ...tally(), data: new Uint8Array(51) })],
     ['another group', commits({}, { group: 'h' })],
     ['another group in a later batch', Buffer.concat([commits({}), commits({ group: 'h' })])],
     ['another topic', commits({ topic: 'fares' })],

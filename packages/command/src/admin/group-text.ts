@@ -40,7 +40,13 @@ export function listText(
     stdout,
     2,
   )
-  return [table, ...lagNotes(groups), ...lettersHints(groups, options)].join('\n')
+  return [table, ...lagNotes(groups), ...groups.flatMap(droppedNotes), ...lettersHints(groups, options)].join('\n')
+}
+
+function droppedNotes({ topic, group, dropped }: GroupDescription): string[] {
+  if (dropped === undefined) return []
+  const records = dropped === 1 ? '1 record' : `${count(dropped)} records`
+  return [`Retention or a trim has removed ${records} of ${topic} that group ${printable(group)} had not handled`]
 }
 
 export const lettersHints = (groups: readonly ListedGroup[], options: CommonOptions): string[] =>
@@ -73,6 +79,7 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
     ...(outputs === undefined ? [] : [`Writes to ${printable(outputs.join(', '))}`]),
     renderTable(head, rows, stdout),
     ...lagNotes([description]),
+    ...droppedNotes(description),
     ...(members.some(({ host }) => host !== undefined)
       ? [renderTable(['member', 'name', 'host', 'process'], named, stdout)]
       : []),

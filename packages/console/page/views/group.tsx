@@ -244,7 +244,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
         )}
       </Heading>
       <Await of={loaded}>
-        {({ lag, lagSeconds, outputs, deliveries, members, partitions }) => (
+        {({ lag, lagSeconds, dropped = 0, outputs, deliveries, members, partitions }) => (
           <>
             <Figures
               figures={[
@@ -253,6 +253,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 ['Retrying', count(deliveries?.retrying ?? 0), Boolean(deliveries?.retrying) && 'warning'],
                 ['Failed attempts', count(deliveries?.failed ?? 0)],
                 ['Dead letters', dead.text, dead.pending > 0 && 'bad'],
+                ['Dropped unread', count(dropped), dropped > 0 && 'bad'],
               ]}
             />
             <InFlight {...name} />

@@ -52,7 +52,10 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
   error?: string | undefined
 }
 
-export interface GroupSummary extends Pick<GroupDescription, 'group' | 'lag' | 'lagSeconds' | 'isPaused' | 'outputs'> {
+export interface GroupSummary
+  extends Pick<GroupDescription, 'group' | 'lag' | 'lagSeconds' | 'dropped' | 'isPaused' | 'outputs'> {
+  /** Whether the group has lost records to retention or a trim within the last day, or has yet to skip some. */
+  hasNewDrops?: boolean | undefined
   members: number
   blocked?: GroupMember | undefined
   retrying: number
@@ -118,6 +121,7 @@ const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
 /** How long a round waits for a queue. The first request replays its log, which takes a few seconds with a million jobs. */
 const QUEUE_ANSWER_MS = 5000
+const NEW_DROPS_MS = 86_400_000
 /** The members of a group with less lag than this are not asked what they are running. */
 const ASKING_LAG_SECONDS = 5
 
@@ -275,8 +279,9 @@ export class Survey {
     summary.rate = rateOf(null, end)
     const summaries = groups
       .filter(({ group }) => group !== REDRIVE_GROUP)
-      .map(({ group, lag, lagSeconds, isPaused, outputs, members, deliveries }) => ({
+      .map(({ group, lag, lagSeconds, dropped, droppedAt = Date.now(), isPaused, outputs, members, deliveries }) => ({
         ...{ group, lag, lagSeconds, isPaused, outputs, members: members.length, retrying: deliveries?.retrying ?? 0 },
+        ...(dropped && { dropped, hasNewDrops: Date.now() - droppedAt < NEW_DROPS_MS }),
         rate: rateOf(group, end - lag),
         blocked: longestBlocked(members),
         entities: members.map(({ name }) => /^entities (\S+)$/.exec(name ?? '')?.[1]).find(Boolean),

@@ -3,7 +3,17 @@ import { inOrder } from '../in-order.js'
 import { BLOCKED_MS_MIN } from '../limits.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
 import { isDate } from '../realms.js'
-import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, isPaused, placeCursor } from './cursor.js'
+import {
+  type CursorEntry,
+  type CursorKey,
+  type CursorMove,
+  type CursorTable,
+  isGroupData,
+  isPaused,
+  type NewEntry,
+  placeCursor,
+} from './cursor.js'
+import { countsDrops, hasKafkaData, tallyEntry, tallyOf, untallied } from './dropped.js'
 import {
   changedCursors,
   changedPause,
@@ -48,6 +58,8 @@ export interface Share extends HeldPartition {
   offset: number
   /** The cursor's marks for records that were handled out of order or have failed. */
   marks?: CursorMarks | undefined
+  /** The count of the partition's `DropTally`, which the member continues. Omitted if there is none, and by older nodes. */
+  dropped?: number | undefined
   /** The member must release the partition as soon as none of its records is in flight. */
   isRevoked: boolean
   /** Set if the partition is revoked because the group is paused. The member must then start no more records. Older clients ignore this. */
@@ -94,7 +106,9 @@ export interface ConsumerGroupOptions<Member> {
   settle?: ((group: string) => Promise<void> | undefined) | undefined
   /** Notifies a member that it should fetch its assignment. */
   notify: (member: Member, number: number) => void
-  onMoved: (partition: number, from: number, to: number, reason: CursorMove) => void
+  onMoved: (partition: number, from: number, to: number, reason: CursorMove, dropped?: number) => void
+  /** The time since 1970, for the tallies of dropped records. */
+  dateMs?: (() => number) | undefined
   /** Called when the group has no members, pending joins or pending writes, so its whole state is in the cursor log. */
   onIdle: () => void
 }
@@ -107,7 +121,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly members = new Map<number, Member>()
   readonly #options: ConsumerGroupOptions<Member>
   /** By partition: the cursor of its latest grant. */
-  readonly #granted: Omit<CursorEntry, 'version'>[] = []
+  readonly #granted: (NewEntry & Pick<Share, 'dropped'>)[] = []
   #assignment: GroupAssignment | undefined
   /** For how long each blocked member has been blocked. Invariant: a member that is missing from `#assignment` is listed here. */
   readonly #blockedMs = new Map<number, number>()
@@ -163,7 +177,8 @@ export class ConsumerGroup<Member extends GroupStart> {
     const assignment = this.#enter(number, member)
     for (const { partition, generation } of holdings) {
       const cursor = this.#cursorOf(partition)
-      if (cursor !== undefined && assignment.claim(number, partition, generation)) this.#granted[partition] = cursor
+      if (cursor !== undefined && assignment.claim(number, partition, generation))
+        this.#granted[partition] = { ...cursor, dropped: tallyOf(this.#options.log.table, cursor)?.count }
       // If the cursor log has lost this grant, a late commit would mask those of all lower generations.
       assignment.skipGeneration(partition, generation)
     }
@@ -195,7 +210,9 @@ export class ConsumerGroup<Member extends GroupStart> {
       this.#isChanging = true
       // Without members, the next join rebuilds the assignment from the new generations in the table.
       if (this.members.size === 0) this.#assignment = undefined
-      else for (const { partition, generation } of cursors) this.#assignment!.skipGeneration(partition, generation)
+      else
+        for (const cursor of cursors)
+          if (!isGroupData(cursor)) this.#assignment!.skipGeneration(cursor.partition, cursor.generation)
       try {
         await log.write(cursors, true)
         await log.catchUp()
@@ -301,9 +318,9 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (this.#end !== undefined) throw this.#end
     if (!this.members.has(number) || this.#assignment === undefined) throw consumerFencedError(this.#options.key.group)
     return this.#assignment.held(number).map((held) => {
-      const { offset, marks } = this.#granted[held.partition]
+      const { offset, marks, dropped } = this.#granted[held.partition]
       const isPaused = held.isRevoked && this.#assignment!.isPaused
-      return { ...held, offset, ...(marks && { marks }), ...(isPaused && { isPaused }) }
+      return { ...held, offset, ...(marks && { marks }), ...(dropped && { dropped }), ...(isPaused && { isPaused }) }
     })
   }
 
@@ -381,7 +398,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   async #persistGrants(grants: readonly Grant[]): Promise<void> {
-    const { log, key, endsOf, onMoved } = this.#options
+    const { log, key, endsOf, onMoved, dateMs } = this.#options
     // A member may leave during the write. Its starting position still applies to the group.
     const members = new Map(grants.map(({ member }) => [member, this.members.get(member)!]))
     // A former owner's transaction is either refused from now on, or has its cursor and its records in the log before the grant.
@@ -389,19 +406,28 @@ export class ConsumerGroup<Member extends GroupStart> {
     await this.#options.settle?.(key.group)
     await log.catchUp()
     const hasBegun = this.#hasBegun
+    const tallies: NewEntry[] = []
     const cursors = grants.map(async ({ member, partition, generation }) => {
       const known = this.#cursorOf(partition)
       const from = known?.offset ?? (await this.#startOf(partition, members.get(member)!, hasBegun))
       const { first, next } = await endsOf(partition)
       const { offset, move } = placeCursor(from, first, next)
-      if (move !== undefined && known !== undefined) onMoved(partition, from, offset, move)
+      const cursor = { ...key, partition, generation, ...cursorWithin({ offset, marks: known?.marks }, first, next) }
+      const due = known ?? (hasBegun && !hasKafkaData(log.table, key.group) ? { offset: 0 } : undefined)
+      const tally = tallyOf(log.table, cursor)
+      const lost = due !== undefined && countsDrops(key) ? untallied(due, tally, first) : 0
+      const dropped = (tally?.count ?? 0) + lost
+      if (lost > 0) tallies.push(tallyEntry(cursor, { count: dropped, to: first, at: dateMs?.() ?? 0 }))
+      if (due !== undefined && due.offset < first) onMoved(partition, due.offset, first, 'trimmed', lost)
+      else if (move !== undefined && known !== undefined) onMoved(partition, from, offset, move)
       // Also report a loss if `each` had handled records beyond the cursor, and the log no longer has them.
       else if (known !== undefined && cursorEnd(known) > next) onMoved(partition, cursorEnd(known), next, 'data-loss')
-      return { ...key, partition, generation, ...cursorWithin({ offset, marks: known?.marks }, first, next) }
+      return { cursor, dropped }
     })
     const placed = await Promise.all(cursors)
-    for (const cursor of placed) this.#granted[cursor.partition] = cursor
-    await log.write(placed)
+    for (const { cursor, dropped } of placed) this.#granted[cursor.partition] = { ...cursor, dropped }
+    // The tallies go first, because a moved cursor no longer shows the loss.
+    await log.write([...tallies, ...placed.map(({ cursor }) => cursor)])
   }
 
   /** The group's starting offset in a partition in which it has no cursor. */

@@ -35,7 +35,7 @@ export type NewEntry = Omit<CursorEntry, 'version'>
 /** The group whose cursors in a dead-letter topic keep track of which letters were redriven or discarded. */
 export const REDRIVE_GROUP = 'walrus-redrive'
 
-const DATA_KINDS = { record: 0, claim: 1, usage: 2, pause: 3, transaction: 4, outputs: 5 }
+const DATA_KINDS = { record: 0, claim: 1, usage: 2, pause: 3, transaction: 4, outputs: 5, dropped: 6 }
 
 /** Data about a whole group is stored under a cursor key with an empty topic, so it is replaced, copied and deleted like a cursor. */
 export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): CursorKey => ({
@@ -64,7 +64,7 @@ export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>):
 export const outputsKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'outputs')
 
 /** The inverse of `pauseKey` and `outputsKey`, with partition 0. */
-function groupInTopicOf({ group }: CursorKey): CursorKey {
+export function groupInTopicOf({ group }: CursorKey): CursorKey {
   const parts = group.split('/')
   return {
     group: parts.slice(0, -2).join('/'),
@@ -281,12 +281,13 @@ export class CursorTable {
   }
 
   /**
-   * Removes the cursors, pauses and outputs for which `isDead` holds, so that the next copy of the table omits them. Other group
+   * Removes the cursors, pauses, outputs and drop tallies for which `isDead` holds, so that the next copy of the table omits them. Other group
    * data is kept. Also drops the tombstones that are at least `TOMBSTONE_RECORDS` versions older than the newest entry.
    */
   forget(isDead: (key: CursorKey) => boolean): void {
     for (const [text, entry] of this.#entries) {
-      const key = isGroupData(entry, 'pause') || isGroupData(entry, 'outputs') ? groupInTopicOf(entry) : entry
+      const isOfTopic = isGroupData(entry, 'pause') || isGroupData(entry, 'outputs') || isGroupData(entry, 'dropped')
+      const key = isOfTopic ? groupInTopicOf(entry) : entry
       if (key.topic !== DROPPED.topic && !isGroupData(key) && isDead(key)) this.#delete(text, entry.group)
     }
     this.#dropOldTombstones()

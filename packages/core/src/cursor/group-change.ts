@@ -7,6 +7,7 @@ import { pushAll } from '../arrays.js'
 import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topics/topic-store.js'
 import { type CursorEntry, type CursorKey, type CursorTable, isPaused, pauseKey, REDRIVE_GROUP } from './cursor.js'
+import { deletedTally } from './dropped.js'
 import { deletedOutputs } from './outputs.js'
 
 /** The group that assigns the partitions of an entity type, in that type's inbox. */
@@ -60,6 +61,10 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
     const cursor = offset === null ? { offset: 0, isDeleted: true } : { offset }
     return { ...key, ...cursor, generation: table.generationOf(key) + 1 }
   })
+  pushAll(
+    entries,
+    entries.flatMap((cursor) => deletedTally(table, cursor)),
+  )
   const isDeletion = cursors.some(({ offset }) => offset === null)
   if (isDeletion) pushAll(entries, deletedOutputs(table, change))
   return isDeletion && isPaused(table, change) ? [...entries, pauseEntry(table, change, false)] : entries

@@ -7,6 +7,7 @@ import {
   isPaused,
   pauseKey,
 } from './cursor.js'
+import { countsDrops, type DropTally, hasKafkaData, tallyOf, untallied } from './dropped.js'
 import { type Cursor, cursorWithin, openCount } from './marks.js'
 import { outputsOf } from './outputs.js'
 
@@ -25,7 +26,7 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   /** The topics that the group's transactions have appended to. Omitted if there are none. */
   outputs?: string[]
   /** Sorted by partition. */
-  cursors: CursorEntry[]
+  cursors: (CursorEntry & { tally?: DropTally })[]
 }
 
 /** Identifies the consumer that a member represents. Older clients and Kafka clients do not send it. */
@@ -57,6 +58,31 @@ export function cursorLag(cursor: Cursor, first: number, next: number): number {
   return marks === undefined ? next - offset : openCount(marks) + next - marks.end
 }
 
+/** The records that retention or a trim has removed before a group handled them. */
+export interface GroupDrops {
+  dropped: number
+  /** When the group last skipped such records. Omitted while it has yet to skip some. */
+  droppedAt?: number
+}
+
+/** The group's losses by partition, given each partition's first offset. Has no entry for a partition without losses. */
+export function groupDrops(group: GroupCursors, firsts: readonly number[]): Map<number, GroupDrops> {
+  const drops = new Map<number, GroupDrops>()
+  if (!countsDrops(group)) return drops
+  // A member may have read records that it has not committed yet. It tallies its own losses.
+  const held = new Set(group.isKafka ? [] : group.assignments?.flatMap(({ partitions }) => partitions))
+  const known = new Map(group.cursors.map((cursor) => [cursor.partition, cursor]))
+  const ofAdded = group.isKafka || group.members > 0 ? undefined : { offset: 0 }
+  for (const [partition, first] of firsts.entries()) {
+    const tally = known.get(partition)?.tally
+    const cursor = held.has(partition) ? undefined : (known.get(partition) ?? ofAdded)
+    const ahead = cursor === undefined ? 0 : untallied(cursor, tally, first)
+    if (ahead > 0) drops.set(partition, { dropped: (tally?.count ?? 0) + ahead })
+    else if (tally !== undefined) drops.set(partition, { dropped: tally.count, droppedAt: tally.at })
+  }
+  return drops
+}
+
 /** Totals of the marks that `consumer.each` stores in cursors. */
 export interface MarkCounts {
   waiting: number
@@ -86,7 +112,7 @@ export function groupsOf(
   table: CursorTable,
   topic: string | undefined,
   assignmentsOf: (key: CursorKey) => Assignment[] | undefined = () => undefined,
-  isKafka: (key: CursorKey) => boolean = () => false,
+  isKafka: (key: CursorKey) => boolean = ({ group }) => hasKafkaData(table, group),
 ): GroupCursors[] {
   const groups = new Map<string, GroupCursors>()
   for (const entry of table.entries()) {
@@ -103,7 +129,8 @@ export function groupsOf(
       const pauseGeneration = table.generationOf(pauseKey(entry))
       if (pauseGeneration > 0) groups.get(key)!.pauseGeneration = pauseGeneration
     }
-    groups.get(key)!.cursors.push(entry)
+    const tally = tallyOf(table, entry)
+    groups.get(key)!.cursors.push(tally === undefined ? entry : { ...entry, tally })
   }
   for (const { cursors } of groups.values()) cursors.sort((one, other) => one.partition - other.partition)
   return [...groups.values()].sort((one, other) => (one.group < other.group ? -1 : 1))

@@ -19,6 +19,7 @@ import {
   REDRIVE_GROUP,
 } from './cursor.js'
 import { CursorRounds } from './cursor-rounds.js'
+import { countsDrops, deletedTally, tallyEntry, tallyOf, untallied } from './dropped.js'
 import { isEntityGroup, mayBeEntityGroup } from './group-change.js'
 import type { Assignment } from './group-cursors.js'
 import {
@@ -55,6 +56,13 @@ export interface KafkaGroupsOptions {
   earlierRunsEnd?: number
   /** See `ConsumerGroupOptions.settle`. Called before a group's record is saved, which precedes any new assignment. */
   settle?: (group: string) => Promise<void> | undefined
+  /** Counts the records that are removed before their group commits them. */
+  drops?: {
+    /** The partition's first offset, or 0 if it is unknown. */
+    firstOf(key: CursorKey): number | Promise<number>
+    dateMs(): number
+    onDropped(loss: CursorKey & { from: number; to: number; dropped: number }): void
+  }
 }
 
 interface Claim {
@@ -221,7 +229,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return this.#writes.add(async () => {
       const refusals = await this.refusals(group, cursors, isChecked)
       const admitted = cursors.filter((_cursor, index) => refusals[index] === null)
-      return [this.commitEntries(group, admitted), refusals]
+      return [await this.commitEntries(group, admitted), refusals]
     })
   }
 
@@ -243,9 +251,29 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   /** The entries that commit the cursors. Call it within a decision of `writes`, and return them from it. */
-  commitEntries(group: string, cursors: readonly KafkaCursor[]): NewEntry[] {
+  async commitEntries(group: string, cursors: readonly KafkaCursor[]): Promise<NewEntry[]> {
+    const firsts = await Promise.all(cursors.map((cursor) => this.#options.drops?.firstOf({ ...cursor, group })))
     const used = cursors.filter(({ offset }) => offset !== NO_CURSOR).map(({ topic }) => topic)
-    return [...cursors.map((cursor) => this.#entryOf(group, cursor)), ...this.#usage.add(group, used)]
+    return [
+      ...cursors.flatMap((cursor, index) => this.#entriesOf(group, cursor, firsts[index])),
+      ...this.#usage.add(group, used),
+    ]
+  }
+
+  /** The cursor's entry, after the change of its tally. A fetch names no group, so only a commit shows that a group has skipped records. */
+  #entriesOf(group: string, cursor: KafkaCursor, first = 0): NewEntry[] {
+    const { log, drops } = this.#options
+    const entry = this.#entryOf(group, cursor)
+    if (entry.isDeleted) return [...deletedTally(log.table, entry), entry]
+    const known = log.table.get(entry)
+    // A client that commits a removed offset is still working through what it had fetched.
+    if (known === undefined || known.offset >= first || entry.offset < first || !countsDrops(entry)) return [entry]
+    const tally = tallyOf(log.table, entry)
+    const dropped = untallied(known, tally, first)
+    if (dropped === 0) return [entry]
+    const { topic, createdMs, partition } = entry
+    drops!.onDropped({ group, topic, createdMs, partition, from: known.offset, to: first, dropped })
+    return [tallyEntry(entry, { count: (tally?.count ?? 0) + dropped, to: first, at: drops!.dateMs() }), entry]
   }
 
   /** Builds a Kafka cursor's entry. It has no marks, and its new generation fences late commits from a native member that timed out. */
@@ -327,7 +355,7 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   /** Returns the tombstones of the cursors and of the group's data. */
   #delete(group: string, cursors: readonly CursorEntry[]): NewEntry[] {
-    const entries = cursors.map((cursor) => this.#entryOf(group, { ...cursor, offset: NO_CURSOR, metadata: '' }))
+    const entries = cursors.flatMap((cursor) => this.#entriesOf(group, { ...cursor, offset: NO_CURSOR, metadata: '' }))
     for (const key of new Map(cursors.map((cursor) => [cursor.topic, cursor])).values())
       pushAll(entries, deletedOutputs(this.#options.log.table, key))
     if (this.#hasRecord(group)) entries.push(groupDataEntry(group, 'record', null))

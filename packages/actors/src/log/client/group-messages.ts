@@ -68,6 +68,8 @@ export interface GroupPartitionStats {
   cursor: number
   /** Acknowledged records at or after the cursor, except those that `each` has handled. An upper bound, like the group's `lag`. */
   lag: number
+  /** The partition's part of the group's `dropped`. Omitted if it is 0. */
+  dropped?: number
   /** Present only if `each` has handled records out of order, or an attempt has failed. */
   deliveries?: GroupDeliveries
 }
@@ -80,6 +82,10 @@ export interface GroupStats {
   members: number
   /** Acknowledged records that the group has not committed, in all partitions. An upper bound, because offsets without a record count too. */
   lag: number
+  /** Records that retention or a trim removed before the group had handled them, since its last reset. An upper bound. Omitted if there are none. */
+  dropped?: number
+  /** When the group last skipped dropped records, in milliseconds since 1970. Omitted while it has yet to skip some. */
+  droppedAt?: number
   /** The sum over all partitions, if any has deliveries. */
   deliveries?: GroupDeliveries
   /** Statistics for each partition. */

@@ -160,7 +160,7 @@ export interface Attendance {
   /** False while more partitions may be moved to this member, for example from a member that may be dead. Omitted by older nodes. */
   isAssigned?: boolean | undefined
   /** The group's cursors that were moved because they were out of range. */
-  moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason'>[]
+  moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason' | 'dropped'>[]
   /** The questions that the member has yet to answer. Omitted if there are none. */
   questions?: AskedQuestion[] | undefined
 }

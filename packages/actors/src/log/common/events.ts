@@ -114,6 +114,11 @@ export interface CursorEvent {
   from: number
   /** The new offset. */
   to: number
+  /**
+   * With `'trimmed'`: how many records the group has lost. Leaves out those that `each` had handled, and those of an earlier event. An upper
+   * bound, because offsets without a record count too.
+   */
+  dropped?: number | undefined
 }
 
 /** Emitted when a topic is first opened after it may have lost records. Its groups have been rewound by then. */

@@ -97,6 +97,8 @@ export interface GroupLag {
   topic: string
   /** Acknowledged records that the group has not committed, in all partitions. An upper bound, because offsets without a record count too. */
   lag: number
+  /** Records that retention or a trim removed before the group had handled them, since its last reset. An upper bound. Omitted if there are none. */
+  dropped?: number | undefined
   /** Present only if `each` has handled records out of order, or an attempt has failed. */
   deliveries?: GroupDeliveries | undefined
 }

@@ -3,8 +3,10 @@ import {
   CURSOR_TOPIC,
   type CursorEntry,
   cursorBatches,
+  type DropTally,
   encodeCursor,
   systemErrorCode,
+  tallyEntry,
 } from '@walrus-log/core'
 import { type AckState, offsetOf } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
@@ -15,6 +17,9 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { logLosses, storedGeneration } from '../common/losses.js'
 import { SharedPartition } from '../common/shared-partition.js'
+
+/** With `tally`, the partition's tally of dropped records is written instead of its cursor. */
+type Commit = Omit<CursorEntry, 'version'> & { tally?: DropTally }
 
 /**
  * Appends one thread's commits to the cursor log through an ordinary lane. Concurrent commits therefore share one write and one sync,
@@ -47,8 +52,8 @@ export class CursorWriter {
   }
 
   /** Resolves when the cursors are durable. They may be split into several batches. */
-  async write(cursors: readonly Omit<CursorEntry, 'version'>[]): Promise<void> {
-    const encoded = cursors.map((cursor) => encodeCursor(cursor))
+  async write(cursors: readonly Commit[]): Promise<void> {
+    const encoded = cursors.map((cursor) => encodeCursor(cursor.tally ? tallyEntry(cursor, cursor.tally) : cursor))
     const producer = this.#producer
     for (const values of cursorBatches(encoded)) await this.writeBatch(values, producer)
   }
@@ -89,11 +94,7 @@ export class CursorWriter {
    * Leaves out the cursors of grants from before a loss. Like those of any former member, they have no effect. `checked` has the log's count
    * of losses at the topic's last check.
    */
-  async #writeCurrent(
-    topic: TopicPlace,
-    cursors: readonly Omit<CursorEntry, 'version'>[],
-    checked: { losses: number },
-  ): Promise<void> {
+  async #writeCurrent(topic: TopicPlace, cursors: readonly Commit[], checked: { losses: number }): Promise<void> {
     const { memory, control, isInCluster } = this.#client
     for (;;) {
       // A shared log also counts a failed check, after which any topic may have a loss that has not been noticed.

@@ -1,4 +1,4 @@
-import { FailureWarnings, isInternalTopic } from '@walrus-log/core'
+import { droppedText, FailureWarnings, isInternalTopic } from '@walrus-log/core'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import type { LogEvent } from '../common/events.js'
 
@@ -16,9 +16,16 @@ const FAILURES: Partial<Record<LogEvent['type'], string>> = {
 /** The default listener for a log without `onEvent`. It turns failures into process warnings. */
 export function warnOfFailures(log: string): (event: { type: string }) => void {
   const warnings = new FailureWarnings({ emit: emitWarning })
+  const drops = new FailureWarnings({ emit: emitWarning, code: 'WALRUS_RECORDS_DROPPED' })
   return (given) => {
     // Actor events have none of the types below, and are reported only if they have an `error`.
     const event = given as LogEvent
+    if (event.type === 'cursor-moved' && event.dropped) {
+      const { topic, partition, group, from, to, dropped } = event
+      const where = `log ${log}, topic '${topic}', partition ${partition}, offsets ${from} to ${to - 1}`
+      // Limit the warnings of each group separately, so that the partitions of one do not hide another.
+      return drops.warn(`${topic}/${group}`, `${where}: ${droppedText(group, dropped)}`)
+    }
     const error = 'error' in event ? event.error : undefined
     const kept = event.type === 'recovered' && event.kept.length > 0 ? event.kept.join(', ') : undefined
     const lost = kept && `acknowledged records were truncated at damage, and saved in ${kept}`

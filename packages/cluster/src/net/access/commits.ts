@@ -12,6 +12,7 @@ import {
   isName,
   isWalrusError,
   PARTITIONS_MAX,
+  talliedKey,
   UNNAMED_PRODUCER_ID_MIN,
   WalrusError,
 } from '@walrus-log/core'
@@ -23,8 +24,10 @@ import { GET_GROUP, requireAnyGroup, requireGroupRight, requireTopicRight } from
 const NO_OFFSET = -1
 /** The largest number allowed in a commit. It leaves room for the coordinator to increment the number. */
 const NUMBER_MAX = 2 ** 52
+/** A tally has three numbers of up to 16 digits. */
+const TALLY_BYTES_MAX = 50
 
-/** Throws `FORBIDDEN` unless all records are ordinary commits for groups and topics that the caller has rights to. */
+/** Throws `FORBIDDEN` unless all records are ordinary commits, or tallies of dropped records, for groups and topics that the caller has rights to. */
 export function checkCommits(caller: TokenCaller, batches: Uint8Array): void {
   requireAnyGroup(caller)
   const region = submittedBatches(batches)
@@ -64,8 +67,11 @@ function commitOf(value: Uint8Array | null): CursorEntry {
   } catch (error) {
     throw isWalrusError(error) ? notCommits('a record is not a cursor') : error
   }
+  // A tally needs the same rights as its cursor.
+  Object.assign(cursor, talliedKey(cursor))
   const { group, version, partition, createdMs, offset, generation, marks } = cursor
   if (version !== NO_OFFSET) throw notCommits('a cursor has a copied version')
+  if ((cursor.data?.length ?? 0) > TALLY_BYTES_MAX) throw notCommits('a record has group data')
   if (cursor.isDeleted) throw notCommits('a record deletes a cursor')
   if (group === GET_GROUP) throw notCommits(`only nodes commit for the group ${GET_GROUP}`)
   const isCount = (number: number): boolean => Number.isInteger(number) && number >= 0 && number < NUMBER_MAX

@@ -15,10 +15,12 @@ import {
   type CursorKey,
   cursorDeliveries,
   cursorLag,
+  droppedText,
   forgetKafkaMembers,
   type GroupAnswer,
   type GroupChange,
   type GroupQuestion,
+  groupDrops,
   KafkaGroups,
   type MarkCounts,
   type MemberAnswer,
@@ -57,6 +59,7 @@ export interface GroupProgress extends MarkCounts {
   topic: string
   group: string
   lag: number
+  dropped: number
 }
 
 interface Term {
@@ -114,8 +117,9 @@ export class GroupApi implements Part {
     const groups = await this.methods.groups(null)
     const living = groups.filter(({ topic, createdMs }) => catalog.topics.get(topic)?.createdMs === createdMs)
     return Promise.all(
-      living.map(async ({ topic, group, cursors }) => {
-        const progress = { topic, group, lag: 0, waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
+      living.map(async (state) => {
+        const { topic, group, cursors } = state
+        const progress = { topic, group, lag: 0, dropped: 0, waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
         const add = async (cursor: Cursor & { partition: number }): Promise<void> => {
           const { first, next } = await reads.partitionStatus(topic, cursor.partition)
           progress.lag += cursorLag(cursor, first ?? 0, next ?? 0)
@@ -130,6 +134,9 @@ export class GroupApi implements Part {
         await Promise.all(
           Array.from({ length }, (_, partition) => add(known.get(partition) ?? { partition, offset: 0 })),
         )
+        // The catalog has the first offsets even while a partition leader is unreachable.
+        const firsts = Array.from({ length }, (_, partition) => catalog.trimmed(catalog.keyOf(topic, partition)))
+        for (const { dropped } of groupDrops(state, firsts).values()) progress.dropped += dropped
         return progress
       }),
     )
@@ -335,6 +342,15 @@ export class GroupApi implements Part {
       },
       ownerOf: async (topic) => knownOwner(catalog, topic),
       earlierRunsEnd: starts.cursorsEnd(catalog.chains.get(CURSORS_PARTITION) ?? []),
+      drops: {
+        firstOf: ({ topic, createdMs, partition }) =>
+          catalog.topics.get(topic)?.createdMs === createdMs ? catalog.trimmed(catalog.keyOf(topic, partition)) : 0,
+        dateMs: () => machine.dateMs(),
+        onDropped: ({ group, topic, partition, dropped }) => {
+          const message = `topic '${topic}', partition ${partition}: ${droppedText(group, dropped)}`
+          this.#options.settings.onEvent?.({ type: 'kafka', level: 'warn', message })
+        },
+      },
       sinceFailoverMs: () => this.#clock.nowMs() - this.#failoverMs,
     })
     const mayHaveLostCursors = (createdMs: number): boolean => {

@@ -67,6 +67,10 @@ export interface GroupDescription {
   lag: number
   /** The age of the oldest uncommitted record, by its timestamp. Omitted if the caller may not read that record, or if reading takes over 5 s. */
   lagSeconds?: number | undefined
+  /** Records that retention or a trim removed before the group had handled them, since its last reset. An upper bound. Omitted if there are none. */
+  dropped?: number | undefined
+  /** When the group last skipped dropped records, in milliseconds since 1970. Omitted while it has yet to skip some. */
+  droppedAt?: number | undefined
   /** Set while the group is paused. */
   isPaused?: true | undefined
   /** The topics that the group's transactions have appended to, up to 100. Omitted if there are none. */

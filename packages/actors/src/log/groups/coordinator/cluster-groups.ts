@@ -3,6 +3,7 @@
 
 import {
   consumerFencedError,
+  countsDrops,
   type GroupAnswer,
   type GroupChange,
   type GroupCursors,
@@ -143,7 +144,11 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
   #applyReply(member: Member, attendance: Attendance | undefined): void {
     const { id, group, topic } = member.state
     if (attendance === undefined || !this.#members.has(id)) return
-    for (const move of attendance.moves) this.#options.onEvent({ type: 'cursor-moved', topic, group, ...move })
+    for (const move of attendance.moves) {
+      // An older coordinator does not count.
+      if (move.reason === 'trimmed') move.dropped ??= countsDrops(member.state) ? move.to - move.from : 0
+      this.#options.onEvent({ type: 'cursor-moved', topic, group, ...move })
+    }
     const { shares, isAssigned, questions = [] } = attendance
     const fresh = questions.filter((question) => !member.state.asked!.includes(question.id))
     this.#heartbeat(member, { shares, isAssigned, asked: questions.map((question) => question.id) })

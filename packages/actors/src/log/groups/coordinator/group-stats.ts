@@ -1,4 +1,12 @@
-import { addDeliveries, type Cursor, cursorDeliveries, cursorLag, type GroupCursors } from '@walrus-log/core'
+import {
+  addDeliveries,
+  type Cursor,
+  cursorDeliveries,
+  cursorLag,
+  type GroupCursors,
+  groupDrops,
+  maxOf,
+} from '@walrus-log/core'
 import type { GroupStats } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
@@ -13,7 +21,8 @@ const GET_GROUP = '__get'
 export function groupStats(client: LogClient, place: TopicPlace, groups: readonly GroupCursors[]): GroupStats[] {
   return groups
     .filter(({ createdMs }) => createdMs === place.config.createdMs)
-    .map(({ group, members, cursors }) => {
+    .map((state) => {
+      const { group, members, cursors } = state
       const stats: GroupStats = { group, members, lag: 0, partitions: [] }
       const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
       for (const at of place.partitions) {
@@ -22,6 +31,11 @@ export function groupStats(client: LogClient, place: TopicPlace, groups: readonl
         const cursor = known.get(at.partition) ?? (group === GET_GROUP ? undefined : { offset: first })
         if (cursor !== undefined) addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
       }
+      addDrops(
+        stats,
+        state,
+        place.partitions.map(({ slot }) => readFirstOffset(client.memory, slot)),
+      )
       return stats
     })
 }
@@ -37,14 +51,28 @@ export async function groupLags(
     const place = await placeOf(topic)
     return place === undefined
       ? []
-      : groupStats(client, place, [cursors]).map(({ group, lag, deliveries }) => ({
+      : groupStats(client, place, [cursors]).map(({ group, lag, dropped, deliveries }) => ({
           group,
           topic,
           lag,
+          ...(dropped && { dropped }),
           ...(deliveries && { deliveries }),
         }))
   })
   return (await Promise.all(lags)).flat()
+}
+
+function addDrops(stats: GroupStats, group: GroupCursors, firsts: readonly number[]): void {
+  const drops = groupDrops(group, firsts)
+  if (drops.size === 0) return
+  for (const each of stats.partitions) {
+    const { dropped = 0 } = drops.get(each.partition) ?? {}
+    if (dropped === 0) continue
+    each.dropped = dropped
+    stats.dropped = (stats.dropped ?? 0) + dropped
+  }
+  const droppedAt = maxOf([...drops.values()].map(({ droppedAt = Number.POSITIVE_INFINITY }) => droppedAt))
+  if (Number.isFinite(droppedAt)) stats.droppedAt = droppedAt
 }
 
 /** Adds the statistics of one committed cursor. The partition has the offsets [first, next). */
