@@ -40,5 +40,9 @@ export function filesOfSegment(names: readonly string[], baseOffset: number): st
 
 const ORDER = ['.log', '.producers', '.gaps', '.index']
 
+/** Whether the directory has a file of this segment. Does not list the directory, which may have thousands of files. */
+export const hasFileOfSegment = (fs: FileSystem, directory: string, baseOffset: number): boolean =>
+  ORDER.some((suffix) => fs.exists(path.join(directory, segmentStem(baseOffset) + suffix)))
+
 /** Unknown extensions sort with the segment's data. */
 const orderOf = (name: string): number => Math.max(ORDER.indexOf(path.extname(name)), 0)

@@ -28,7 +28,7 @@ import { SegmentReader } from '../segment/segment-reader.js'
 import { isStubFile } from '../segment/stub-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { fileBytes, publishFile, retryIfRemoved } from '../storage/publish-file.js'
-import { type CopySteps, copyBytes, copyProducers, filesOfSegment } from './backup-files.js'
+import { type CopySteps, copyBytes, copyProducers, filesOfSegment, hasFileOfSegment } from './backup-files.js'
 
 export interface PartitionBackup {
   fs: FileSystem
@@ -242,6 +242,7 @@ function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally):
 
 /** Moves a segment's files into place, and syncs after each one. */
 function moveIn(fs: FileSystem, stage: string, target: string, base: number): void {
+  const isNew = !hasFileOfSegment(fs, target, base)
   // A compacted segment may also replace later ones, which were merged into it.
   const isReplaced =
     fs.exists(path.join(target, indexFileName(base))) || loadIndex(fs, stage, base)?.generation !== undefined
@@ -261,6 +262,7 @@ function moveIn(fs: FileSystem, stage: string, target: string, base: number): vo
     fs.syncDirectory(target)
   }
   if (isReplaced) finishReplacement(fs, target, base)
+  if (isNew) return
   const kept = [...own, indexFileName(base)]
   for (const name of filesOfSegment(fs.list(target), base)) if (!kept.includes(name)) fs.remove(path.join(target, name))
 }
