@@ -4,6 +4,8 @@ import { type Cursor, type CursorMarks, RAN_ALONE_TWICE, SUSPICION_CODES } from 
 
 /** Added to a suspicion while the cursor states the next level, which is what a crash during the attempt would show. */
 export const MARKED = 4
+/** The suspicion of one of many records that may have run at a crash. The cursor states it only while the record is also `MARKED`. */
+export const SIFTED = 8
 
 /** A record that is not handled yet. */
 export class Delivery<Item> {
@@ -24,7 +26,7 @@ export class Delivery<Item> {
   /** How often it has failed, and when its next attempt is due. */
   tries = 0
   dueMs = 0
-  /** The sum of `level` and, if it `isMarked`, `MARKED`. */
+  /** Its `level` or `SIFTED`, plus `MARKED` if it `isMarked`. */
   suspicion = 0
   /** The caller's note on the latest attempt. */
   note: unknown = undefined
@@ -44,7 +46,7 @@ export class Delivery<Item> {
 
   /** The level of suspicion. */
   get level(): number {
-    return this.suspicion & ~MARKED
+    return this.suspicion & ~(MARKED | SIFTED)
   }
 
   get runsAlone(): boolean {
@@ -52,7 +54,7 @@ export class Delivery<Item> {
   }
 
   get isMarked(): boolean {
-    return this.suspicion >= MARKED
+    return (this.suspicion & MARKED) !== 0
   }
 
   /** Whether this attempt has already run and crashed the process. If so, the caller treats it as failed without calling the handler. */
@@ -259,7 +261,8 @@ export class OpenRecords<Item> {
       if (open[open.length - 1] === each.offset) open[open.length - 1]++
       else open.push(each.offset, each.offset + 1)
       if (each.tries > 0) retries.push(each.offset, each.tries, each.dueMs)
-      if (each.suspicion !== 0) suspects.push(each.offset, SUSPICION_CODES[each.level + Number(each.isMarked)])
+      if (each.suspicion !== 0 && each.suspicion !== SIFTED)
+        suspects.push(each.offset, SUSPICION_CODES[each.level + Number(each.isMarked)])
     }
     const offset = open[0] ?? this.#end
     if (open.length === 0 && this.#failed === 0 && !this.isWatched) return { offset }

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { HOLD_MS_MAX } from '#core/cursor/crash-guard.js'
 import { decodeCursor, encodeCursor } from '#core/cursor/cursor.js'
 import {
   type Cursor,
@@ -17,15 +18,27 @@ const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 1 
 const WITH_OTHERS = SUSPICION_CODES[RAN_WITH_OTHERS]
 const ALONE = SUSPICION_CODES[RAN_ALONE]
 
+const SHAPES: { rules: Partial<DeliveryRules>; keyOf?: (offset: number) => string }[] = [
+  { rules: { parallel: 1 } },
+  { rules: { parallel: 8, order: 'partition' } },
+  { rules: { parallel: 1, order: 'key' }, keyOf: (offset) => `${(offset >> 6) % 3}` },
+  { rules: { parallel: 8, order: 'key' }, keyOf: (offset) => (offset % 20 === 0 ? 'cold' : 'hot') },
+  { rules: { parallel: 8, order: 'key' }, keyOf: (offset) => `${offset % 500}` },
+  { rules: { parallel: 8, parallelPerKey: 1 }, keyOf: (offset) => `${offset % 3}` },
+]
+
 /** Simulates one partition and the processes that own it, one after another. */
 class Owners {
   cursor: Cursor = { offset: 0 }
   commits = 0
+  nowMs = 0
   deliveries!: RetryScheduler<number>
   readonly #records: number
   readonly #rules: Partial<DeliveryRules>
+  readonly #keyOf: (offset: number) => string | undefined
 
-  constructor(records: number, rules: Partial<DeliveryRules> = {}) {
+  constructor(records: number, rules: Partial<DeliveryRules> = {}, keyOf?: (offset: number) => string) {
+    this.#keyOf = keyOf ?? (() => undefined)
     this.#records = records
     this.#rules = rules
     this.restart()
@@ -40,7 +53,8 @@ class Owners {
   assign(): void {
     const { deliveries, cursor } = this
     deliveries.assign(0, 1, cursor)
-    for (let at = cursor.offset; at < this.#records; at++) deliveries.offer(deliveries.of(0), at, undefined, at, 1)
+    for (let at = cursor.offset; at < this.#records; at++)
+      deliveries.offer(deliveries.of(0), at, this.#keyOf(at), at, 1)
   }
 
   commit(): void {
@@ -55,7 +69,7 @@ class Owners {
   start(): Delivery<number>[] {
     const { deliveries } = this
     const calls: Delivery<number>[] = []
-    deliveries.wake(0)
+    deliveries.wake(this.nowMs)
     for (let round = 0; round < 4 && calls.length === 0; round++) {
       if (deliveries.suspect !== undefined) deliveries.admitSuspect(deliveries.suspect)
       if (deliveries.isCommitDue) this.commit()
@@ -86,13 +100,23 @@ class Owners {
     return result
   }
 
-  /** Kills three owners, so that the fourth runs record 0 alone, in the attempt that decides whether that record is to blame. */
+  /** Handles records until `isOver`, and commits only when no call can start. Returns the calls that are running then. */
+  work(isOver: (call: Delivery<number>) => boolean = () => false): Delivery<number>[] {
+    for (;;) {
+      const first = this.deliveries.start()
+      const calls = first === undefined ? this.start() : [first]
+      if (calls.length === 0 || calls.some(isOver)) return calls
+      for (const call of calls) this.deliveries.handled(call)
+    }
+  }
+
+  /** Kills three owners, so that the fourth runs record 0 alone after all others, in the attempt that decides whether that record is to blame. */
   suspect(): Delivery<number> {
     for (const running of [4, 4, 1]) {
       expect(this.start()).toHaveLength(running)
       this.restart()
     }
-    const calls = this.start()
+    const calls = this.work(({ offset }) => offset === 0)
     expect(calls).toMatchObject([{ offset: 0, tries: 0, level: RAN_ALONE, isInterrupted: false }])
     return calls[0]
   }
@@ -147,7 +171,45 @@ describe('a record that crashes its process', () => {
       owners.commit()
     }
     expect(owners.deliveries.suspect?.offset).toBe(0)
-    expect(owners.cursor.marks?.suspects).toEqual([0, ALONE, 1, WITH_OTHERS, 2, WITH_OTHERS, 3, WITH_OTHERS])
+    expect(owners.cursor.marks?.suspects).toEqual([0, ALONE])
+  })
+
+  it.each([
+    [10, 5],
+    [100, 6],
+    [1000, 7],
+    [9000, 7],
+  ])('is found among %i records of a commit after at most %i crashes', (every, crashesMax) => {
+    for (const shape of SHAPES)
+      for (const bad of [0, every - 1, every + 7]) {
+        const owners = new Owners(every + 50, { ...shape.rules, checkpoint: { every } }, shape.keyOf)
+        let crashes = 0
+        const isBad = ({ offset, isInterrupted }: Delivery<number>): boolean => offset === bad || isInterrupted
+        let call: Delivery<number>
+        for (; ; owners.restart()) {
+          call = owners.work(isBad).find(isBad)!
+          if (call.isInterrupted) break
+          expect(++crashes).toBeLessThanOrEqual(crashesMax)
+        }
+        expect(call.offset).toBe(bad)
+      }
+  })
+
+  it('is found among many calls that all outlast the hold', () => {
+    const owners = new Owners(400, { parallel: 32 })
+    let crashes = 0
+    let running: Delivery<number>[] = []
+    const isBad = ({ offset }: Delivery<number>): boolean => offset === 5
+    while (!running.some((call) => call.isInterrupted)) {
+      if (running.some(isBad)) {
+        expect(++crashes).toBeLessThanOrEqual(6)
+        owners.restart()
+      } else for (const call of running) owners.deliveries.handled(call)
+      running = []
+      for (let holds = 0; holds < 2; holds++, owners.nowMs += HOLD_MS_MAX)
+        for (let calls = owners.start(); calls.length > 0; calls = owners.start()) running.push(...calls)
+    }
+    expect(running.filter((call) => call.isInterrupted)).toMatchObject([{ offset: 5 }])
   })
 })
 
@@ -176,6 +238,39 @@ describe('healthy records', () => {
       expect(calls).toHaveLength(4)
       for (const call of calls) owners.deliveries.handled(call)
     }
+  })
+
+  it.each([
+    [1, 4],
+    [2, 12],
+    [3, 12],
+  ])('cost, after %i kills without progress, at most %i more commits, whatever their keys', (kills, extraMax) => {
+    for (const { rules, keyOf } of SHAPES) {
+      const [calm, killed] = [0, kills].map((count) => {
+        const owners = new Owners(5000, { ...rules, checkpoint: { every: 2000 } }, keyOf)
+        for (; count > 0; count--, owners.restart()) owners.work(({ number }) => number >= 50)
+        owners.commits = 0
+        expect(owners.work(({ runsAlone }) => runsAlone)).toEqual([])
+        owners.commit()
+        expect([owners.cursor.offset, owners.cursor.marks]).toEqual([5000, undefined])
+        return owners.commits
+      })
+      expect(killed - calm).toBeLessThanOrEqual(extraMax)
+    }
+  })
+
+  it('wait for 30 s in all, however many suspects run for longer', () => {
+    const owners = new Owners(100, { parallel: 8 })
+    owners.cursor = { offset: 0, marks: { end: 3, open: [0, 3], retries: [], failed: 0, dead: 0 } }
+    owners.cursor.marks!.suspects = [0, 1, 2].flatMap((offset) => [offset, WITH_OTHERS])
+    owners.restart()
+    const [first] = owners.start()
+    owners.nowMs = HOLD_MS_MAX - 1
+    owners.deliveries.wake(owners.nowMs)
+    owners.deliveries.handled(first)
+    expect([owners.start(), owners.start(), owners.deliveries.wakeMs]).toMatchObject([[{ offset: 1 }], [], HOLD_MS_MAX])
+    owners.nowMs++
+    expect(owners.start().map(({ offset }) => offset)).toEqual([2, 3, 4, 5, 6, 7, 8])
   })
 
   it('run alone after two kills only if they were running at the second', () => {

@@ -32,6 +32,7 @@ describe('the retry scheduler', () => {
       'timeout',
       'stop',
       'ran alone',
+      'hold expired',
       'marked together',
       'put back',
       'leaving',

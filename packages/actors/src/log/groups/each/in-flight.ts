@@ -17,7 +17,15 @@ export function listInFlight(deliveries: RetryScheduler<LogRecord>, limit: numbe
   let listed: InFlightAttempt[] = []
   for (const open of deliveries.partitions) {
     const own = [...open.loadedRecords()].filter(({ note, tries }) => note instanceof HandlerCall || tries > 0)
-    listed = listed.concat(own.sort(byTimestamp).slice(0, limit).map(attemptOf)).sort(oldestFirst).slice(0, limit)
+    listed = listed
+      .concat(
+        own
+          .sort(byTimestamp)
+          .slice(0, limit)
+          .map((delivery) => attemptOf(delivery, deliveries.alone)),
+      )
+      .sort(oldestFirst)
+      .slice(0, limit)
   }
   return listed
 }
@@ -25,7 +33,7 @@ export function listInFlight(deliveries: RetryScheduler<LogRecord>, limit: numbe
 const byTimestamp = (one: Delivery<LogRecord>, other: Delivery<LogRecord>): number =>
   one.item!.timestamp - other.item!.timestamp
 
-function attemptOf(delivery: Delivery<LogRecord>): InFlightAttempt {
+function attemptOf(delivery: Delivery<LogRecord>, alone: Delivery<LogRecord> | undefined): InFlightAttempt {
   const { of, offset, item, note, tries, dueMs } = delivery
   const isRunning = note instanceof HandlerCall
   const known = HandlerCall.lastNoteOf(delivery)
@@ -39,7 +47,7 @@ function attemptOf(delivery: Delivery<LogRecord>): InFlightAttempt {
     startedAt: known === undefined ? null : Math.floor(known.startedMs),
     dueAt: isRunning ? null : dueMs,
     error: known?.error ?? null,
-    ...(isRunning && delivery.runsAlone && { isAlone: true }),
+    ...(isRunning && delivery === alone && { isAlone: true }),
   }
 }
 
