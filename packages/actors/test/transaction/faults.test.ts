@@ -54,16 +54,33 @@ describe('a failing disk', () => {
     await fill(walrus, 'orders', 100, 2)
     const stage = orders.consumer('billing', { follow: false }).transform(
       ({ value }, tx) => {
+        if (value === 40) inject(directory, { topic, call: 'write', action: 'EIO' })
+        write(tx, value)
+      },
+      { max: 5 },
+    )
+    expect(await codeOf(stage)).toMatch(/^(SEGMENT_POISONED|UNKNOWN_OUTCOME|ASK_TIMEOUT)$/)
+    await walrus.close().catch(() => {})
+    inject(directory)
+    const { bill, outputs } = await openShop(directory)
+    await bill()
+    expect(await outputs()).toEqual(numbers(100))
+  })
+
+  test.each([STAGED, CURSORS, 'invoices'])('that is full in %s only delays a stage', async (topic) => {
+    const directory = temporaryDirectory()
+    const { walrus, orders, write, outputs } = await openShop(directory)
+    await fill(walrus, 'orders', 100, 2)
+    const stage = orders.consumer('billing', { follow: false }).transform(
+      ({ value }, tx) => {
         if (value === 40) inject(directory, { topic, call: 'write', action: 'ENOSPC' })
         write(tx, value)
       },
       { max: 5 },
     )
-    expect(await codeOf(stage)).toMatch(/^(DISK_FULL|UNKNOWN_OUTCOME|ASK_TIMEOUT)$/)
-    await walrus.close().catch(() => {})
+    await expect.poll(() => warnings).toContainEqual(expect.stringContaining('waits for room'))
     inject(directory)
-    const { bill, outputs } = await openShop(directory)
-    await bill()
+    await stage
     expect(await outputs()).toEqual(numbers(100))
   })
 

@@ -101,7 +101,7 @@ export class KeyQueues<Item> implements ReadyRecords<Item> {
   }
 
   push(delivery: Delivery<Item>): void {
-    if (delivery.tries > 0) this.#later.push(delivery)
+    if (delivery.isDelayed) this.#later.push(delivery)
     else this.pushFresh(delivery)
   }
 

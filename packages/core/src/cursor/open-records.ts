@@ -44,6 +44,11 @@ export class Delivery<Item> {
     return this.number === 0 && this.tries === 0 && this.suspicion === 0
   }
 
+  /** Whether it may not start before `dueMs`, because it has failed or was postponed. */
+  get isDelayed(): boolean {
+    return this.tries > 0 || this.dueMs > 0
+  }
+
   /** The level of suspicion. */
   get level(): number {
     return this.suspicion & ~(MARKED | SIFTED)

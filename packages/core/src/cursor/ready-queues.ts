@@ -28,7 +28,7 @@ export class ReadyQueues<Item> {
   }
 
   push(delivery: Delivery<Item>): void {
-    if (delivery.tries > 0) this.#later.push(delivery)
+    if (delivery.isDelayed) this.#later.push(delivery)
     else this.#freed.push(delivery)
   }
 
