@@ -62,7 +62,8 @@ export class Prefetcher {
       offered += storedBytes
     }
     // Copy the open records out of their batches. Otherwise a few long-waiting records could pin a thousand times their own size in memory.
-    const isCopyDue = offered >= deliveries.shareBytes
+    // Waiting for as many bytes as are open bounds the copying, however small the share is.
+    const isCopyDue = offered >= Math.max(deliveries.shareBytes, open.bytes)
     if (isCopyDue) open.replaceItems((record) => record.alone())
     this.#offered.set(open, isCopyDue ? 0 : offered)
     return count

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest'
+import type { DeliveryStats } from '#actors/index.js'
+import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
+
+const MIB = 1024 * 1024
+const RECORD_BYTES = 16 * 1024
+
+test('stuck consumers in several threads share an eighth of the memory limit, and a dead thread frees its part', async () => {
+  const walrus = await openLog(temporaryDirectory())
+  const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
+  await Promise.all(Array.from({ length: 1000 }, () => topic.append('x'.repeat(RECORD_BYTES))))
+  const stuck = async (group: string) => {
+    const args = { group, limitBytes: 64 * MIB }
+    const actor = await walrus.spawn<{ stats(): DeliveryStats; exit(): void }>(workerUrl('each-memory'), {
+      args,
+      supervision: { onFailure: 'stop' },
+    })
+    await expect.poll(async () => (await actor.ask.stats()).fullPartitions).toEqual([0, 1])
+    const heldMib = async () => Math.round(((await actor.ask.stats()).waiting * RECORD_BYTES) / MIB)
+    return { actor, heldMib }
+  }
+  const first = await stuck('first')
+  const second = await stuck('second')
+  await expect.poll(first.heldMib).toBe(4)
+  await expect.poll(second.heldMib).toBe(1)
+  first.actor.tell.exit()
+  await walrus.watch(first.actor)
+  await expect.poll(async () => (await topic.describeGroup('first')).members).toEqual([])
+  await expect.poll((await stuck('third')).heldMib).toBe(3)
+})
