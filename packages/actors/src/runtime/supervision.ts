@@ -75,6 +75,8 @@ export interface Failure {
   readonly isOutage?: boolean
   /** The actor is not at fault either, but may fail again at once. */
   readonly isDiskFull?: boolean
+  /** The thread has ended during a call whose crashes a consumer counts. The consumer will find the record, if it is at fault. */
+  readonly isCounted?: boolean
   /** The actor only rejected a message. Bad input must not delay or stop the actor. */
   readonly isRefusal?: boolean
 }
@@ -84,17 +86,18 @@ const DISK_FULL_DOUBLINGS = 4
 
 /**
  * Applies `onFailure`, with two exceptions: an actor without state restarts instead of resuming, and one that has had `restartsMax`
- * restarts within `windowMs` stops. A restart is added to the returned history, unless an outage, a full disk or a rejected message caused it.
+ * restarts within `windowMs` stops. A restart is added to the returned history, unless an outage, a full disk, a rejected message
+ * or a counted crash caused it.
  */
 export function judge(failure: Failure): Verdict {
-  const { options, history, nowMs, random, hasState, isOutage, isDiskFull, isRefusal } = failure
+  const { options, history, nowMs, random, hasState, isOutage, isDiskFull, isCounted, isRefusal } = failure
   if (options.onFailure === 'stop' || options.onFailure === 'escalate') return { action: options.onFailure }
   if (options.onFailure === 'resume' && hasState) return { action: 'resume' }
   if (isRefusal) return { action: 'restart', pauseMs: 0, history }
   const within = history.filter((timeMs) => nowMs - timeMs < options.windowMs)
-  if (within.length >= options.restartsMax) return { action: 'stop' }
+  if (within.length >= options.restartsMax && !(isCounted && options.restartsMax > 0)) return { action: 'stop' }
   const pauseMs = pauseBefore(isDiskFull ? DISK_FULL_DOUBLINGS : within.length, options, random)
-  return { action: 'restart', pauseMs, history: isOutage || isDiskFull ? within : [...within, nowMs] }
+  return { action: 'restart', pauseMs, history: isOutage || isDiskFull || isCounted ? within : [...within, nowMs] }
 }
 
 /** Exponential backoff from `pauseMs`, jittered to between 50 % and 100 %. */

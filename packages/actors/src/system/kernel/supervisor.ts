@@ -7,11 +7,19 @@ import type { End } from './definition.js'
 import { errorToSend } from './errors.js'
 import type { KernelParts } from './parts.js'
 
+/**
+ * How many counted crashes are excused until a record is blamed. A guard needs up to five for each of the three suspects that it may pursue
+ * at once. Any further crash probably has another cause.
+ */
+const COUNTED_CRASHES_MAX = 16
+
 /** Applies the rules of `runtime/supervision.ts` to the children of this thread's actors. */
 export class Supervisor {
   readonly #kernel: KernelParts
   /** The errors of children that escalated a failure and have no state to resume with. */
   readonly #stateless = new WeakMap<Child, Error>()
+  /** For each child that has lost its thread: that thread's verdicts, and the crashes that were excused since the last one. */
+  readonly #excused = new WeakMap<Child, { verdicts: number; crashes: number }>()
 
   constructor(kernel: KernelParts) {
     this.#kernel = kernel
@@ -29,13 +37,14 @@ export class Supervisor {
 
   #decide(parent: Cell, child: Child, error: Error, hasState: boolean, options: FilledSupervision): void {
     const { services } = this.#kernel
+    const isCounted = !child.isLocal && child.isLost && this.#maybeExcuse(child)
     const history = child.history ?? []
     const reason = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME' ? error.cause : error
     const isOutage = isWalrusError(reason) && ['NO_QUORUM', 'STORE_UNAVAILABLE'].includes(reason.code)
     const isDiskFull = isWalrusError(reason) && reason.code === 'DISK_FULL'
     const isRefusal = child.isLocal && child.extras?.isRefusing === true
     const [nowMs, random] = [services.nowMs(), services.random()]
-    const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isDiskFull, isRefusal })
+    const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isDiskFull, isCounted, isRefusal })
     switch (verdict.action) {
       case 'resume':
         this.resume(child)
@@ -51,6 +60,17 @@ export class Supervisor {
         child.history = verdict.history
         this.#restartLater(this.#affected(parent, child), verdict.pauseMs, error)
     }
+  }
+
+  /** A verdict explains the earlier crashes, also the first of them, which no guard could count. */
+  #maybeExcuse(child: RemoteChild): boolean {
+    const notes = this.#kernel.services.crashNotes?.(child.thread!)
+    if (notes === undefined) return false
+    const known = this.#excused.get(child) ?? { verdicts: notes.verdicts, crashes: 0 }
+    if (known.verdicts !== notes.verdicts) child.history = null
+    const crashes = (known.verdicts === notes.verdicts ? known.crashes : 0) + Number(notes.isCounting)
+    this.#excused.set(child, { verdicts: notes.verdicts, crashes })
+    return notes.isCounting && crashes <= COUNTED_CRASHES_MAX
   }
 
   resume(child: Child): void {

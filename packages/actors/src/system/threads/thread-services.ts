@@ -1,7 +1,9 @@
 import { processNowMs } from '../../runtime/memory/clock.js'
+import { type CrashNotes, NOTE_WORDS, readCrashNotes, shareCrashNotes } from '../../runtime/threads/crash-notes.js'
 import { loadModule } from '../../runtime/threads/module-loader.js'
 import type { KernelServices } from '../kernel/contract.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
+import { THREAD_DOORBELL_AT, threadAt } from '../transport/layout.js'
 import type { PlaceOptions } from '../transport/system-messages.js'
 import type { Loop } from './loop.js'
 
@@ -23,6 +25,17 @@ export class ThreadServices implements KernelServices {
     this.#loop = loop
     this.#threads = threads
     this.#walrus = walrus
+    if (transport.thread !== 0) shareCrashNotes(this.#noteWords(transport.thread))
+  }
+
+  /** The last words of the first line of the thread's record. */
+  #noteWords(thread: number): Int32Array {
+    const end = threadAt(thread) + THREAD_DOORBELL_AT
+    return this.outbox.memory.words.subarray(end - NOTE_WORDS, end)
+  }
+
+  crashNotes(thread: number): CrashNotes {
+    return readCrashNotes(this.#noteWords(thread))
   }
 
   nowMs(): number {
