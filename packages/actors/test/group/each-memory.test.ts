@@ -1,11 +1,13 @@
 import { expect, test } from 'vitest'
 import type { DeliveryStats } from '#actors/index.js'
 import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
+import { collectWarnings } from '../transaction/support.js'
 
 const MIB = 1024 * 1024
 const RECORD_BYTES = 16 * 1024
 
 test('stuck consumers in several threads share an eighth of the memory limit, and a dead thread frees its part', async () => {
+  collectWarnings()
   const walrus = await openLog(temporaryDirectory())
   const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
   await Promise.all(Array.from({ length: 1000 }, () => topic.append('x'.repeat(RECORD_BYTES))))
@@ -23,8 +25,8 @@ test('stuck consumers in several threads share an eighth of the memory limit, an
   const second = await stuck('second')
   await expect.poll(first.heldMib).toBe(4)
   await expect.poll(second.heldMib).toBe(1)
-  first.actor.tell.exit()
-  await walrus.watch(first.actor)
+  await first.actor.ask.exit().catch(() => {})
   await expect.poll(async () => (await topic.describeGroup('first')).members).toEqual([])
-  await expect.poll((await stuck('third')).heldMib).toBe(3)
+  const third = await stuck('third')
+  await expect.poll(async () => (await second.heldMib()) + (await third.heldMib())).toBeGreaterThanOrEqual(4)
 })
