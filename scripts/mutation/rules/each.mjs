@@ -16,7 +16,11 @@ export const EACH_RULES = [
     'if («!delivery.of.isSettled»)',
     'false',
   ]),
-  guard('calls before it', 'a marked record waits for running calls', [GUARD, '(«running > 0» || !this', 'false']),
+  guard('calls before it', 'a marked record waits for running calls', [
+    GUARD,
+    'if («running > 0» && !isExpired',
+    'false',
+  ]),
   story('for any seed', 'no call starts while a mark is being removed', [
     GUARD,
     '|| «this.#unmarked !== undefined»)',
@@ -24,20 +28,27 @@ export const EACH_RULES = [
   ]),
   guard('dead-lettered if the process', 'a single crash does not dead-letter a record', [
     GUARD,
-    'suspect(delivery, «delivery.level» + MARKED)',
+    'suspect(delivery, «delivery.level» | MARKED)',
     '2',
   ]),
   guard('only record that is dead-lettered', 'the first calls after a crash are marked', [
     GUARD,
-    'if (delivery.runsAlone || «!watch?.isMarking» ||',
-    'true',
-  ]),
-  guard('later calls complete', 'a watch lasts until its calls have finished', [GUARD, '«watch.running > 0»', 'false']),
-  guard('an outage', 'losing a partition does not count as a crash', [
-    GUARD,
-    'if («this.#lost.delete(open.partition)»)',
+    'return «watch?.isMarking === true» &&',
     'false',
   ]),
+  guard('records of a commit', 'many suspects are narrowed down', [
+    GUARD,
+    'Math.ceil(«suspects.length / GROUPS»)',
+    'suspects.length',
+  ]),
+  guard('whatever their keys', 'a group covers the records that wait for their keys', [
+    GUARD,
+    '«index < lasts.length» &&',
+    'false',
+  ]),
+  guard('30 s in all', 'consecutive holds share their limit', [GUARD, '«Math.max(this.#restedMs - nowMs, 0)»', '0']),
+  guard('later calls complete', 'a watch lasts until its calls have finished', [GUARD, '«watch.running > 0»', 'false']),
+  guard('an outage', 'losing a partition does not count as a crash', [GUARD, 'if («wasLost»)', 'false']),
   guard('accumulates no credit', 'idle time does not allow a burst', [
     'cursor/rate-limit',
     'this.#sinceMs = «nowMs»',

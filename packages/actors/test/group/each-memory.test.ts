@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import type { DeliveryStats } from '#actors/index.js'
 import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
 import { collectWarnings } from '../transaction/support.js'
 
@@ -12,11 +11,10 @@ test('stuck consumers in several threads share an eighth of the memory limit, an
   const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
   await Promise.all(Array.from({ length: 1000 }, () => topic.append('x'.repeat(RECORD_BYTES))))
   const stuck = async (group: string) => {
-    const args = { group, limitBytes: 64 * MIB }
-    const actor = await walrus.spawn<{ stats(): DeliveryStats; exit(): void }>(workerUrl('each-memory'), {
-      args,
+    const actor = await walrus.spawn<typeof import('../workers/log-each-memory.js')>(workerUrl('each-memory'), {
       supervision: { onFailure: 'stop' },
     })
+    await actor.ask.consume(group)
     await expect.poll(async () => (await actor.ask.stats()).fullPartitions).toEqual([0, 1])
     const heldMib = async () => Math.round(((await actor.ask.stats()).waiting * RECORD_BYTES) / MIB)
     return { actor, heldMib }

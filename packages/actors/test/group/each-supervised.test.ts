@@ -7,7 +7,9 @@ test('crashes that a consumer counts do not use up the restarts of its actor, bu
   const walrus = await openLog(temporaryDirectory())
   const [topic, dead] = await Promise.all(['t', 'dead'].map((name) => walrus.topic<string>(name, { codec: 'utf8' })))
   const supervision = { restartsMax: 2, pauseMs: 1 }
-  const stage = await walrus.spawn<{ exit(): void }>(workerUrl('each-stage'), { supervision })
+  const stage = await walrus.spawn<typeof import('../workers/log-each-stage.js')>(workerUrl('each-stage'), {
+    supervision,
+  })
   let hasEnded = false
   void walrus.watch(stage).then(() => {
     hasEnded = true
@@ -21,4 +23,15 @@ test('crashes that a consumer counts do not use up the restarts of its actor, bu
       return hasEnded
     })
     .toBe(true)
+})
+
+test('an actor is stopped if its crashes are counted, but no record is at fault', { tags: 'deep' }, async () => {
+  collectWarnings()
+  const walrus = await openLog(temporaryDirectory())
+  const [topic, dead] = await Promise.all(['t', 'dead'].map((name) => walrus.topic<string>(name, { codec: 'utf8' })))
+  const stage = await walrus.spawn(workerUrl('each-doomed'), { supervision: { restartsMax: 2, pauseMs: 1 } })
+  const ended = walrus.watch(stage)
+  await topic.appendBatch(Array.from({ length: 1000 }, String))
+  await ended
+  expect(await readAll(dead)).toEqual([])
 })

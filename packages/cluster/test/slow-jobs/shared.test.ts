@@ -15,8 +15,10 @@ for (const fault of Object.keys(FAULTS) as Fault[]) {
   })
 }
 
-test('the jobs behind a crashing record may wait for a slow job of the worker that gives it up', { tags: 'deep' }, () =>
-  onSharedLog(931442439, (stage) => new Story(stage).tell('a record that crashes its worker')),
+test(
+  'the jobs behind a crashing record wait only briefly for a slow job of the worker that gives it up',
+  { tags: 'deep' },
+  () => onSharedLog(931442439, (stage) => new Story(stage).tell('a record that crashes its worker')),
 )
 
 test('a partition whose slow jobs overlap moves when they have ended', async () => {

@@ -6,6 +6,7 @@ import type { DeliveryContext, Producer, Topic, Walrus } from '@walrus-log/actor
 import { clearTimeout, setTimeout } from '@walrus-log/actors/internal/runtime/timers.js'
 import { defineActor } from '@walrus-log/actors/internal/system/kernel/define-actor.js'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
+import { HOLD_MS_MAX } from '../../../core/dist/cursor/crash-guard.js'
 import { DRAIN_HALT_MS } from '../../../core/dist/cursor/drain.js'
 import type { Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
@@ -86,33 +87,6 @@ function coveredMs({ fromMs, run }: Wait, periods: Period[], depth = 1): number 
   return timesMs.slice(1).reduce((sum, ms, index) => sum + (isCovered(timesMs[index]) ? ms - timesMs[index] : 0), 0)
 }
 
-/** The periods in which a worker has waited for its calls in order to run a suspect, and has then run it alone. */
-function isolations(story: Story, crashing: Job): Period[] {
-  // Before its two runs alone, the crashing job was marked together with others. They are suspects even if the crash came before their start.
-  const markedMs = crashing.runs.at(-3)!.startMs
-  return story.jobs
-    .flatMap(({ sentMs, runs }) => runs.slice(sentMs < markedMs && runs[0].startMs > markedMs ? 0 : 1))
-    .flatMap((suspect): Period[] => {
-      const earlier = story.runsOf(suspect.worker).filter((run) => run !== suspect && run.startMs < overMs(suspect))
-      if (earlier.some((run) => overMs(run) > suspect.startMs)) return []
-      const lastStartMs = Math.max(...earlier.map(({ startMs }) => startMs))
-      return [[earlier.length > 0 ? lastStartMs : suspect.startMs, overMs(suspect)]]
-    })
-}
-
-/** The owner that gives a crashing record up does not call it, but first waits for its running calls, as before any record that runs alone. */
-function lastIsolation(story: Story, { partition, runs }: Job): Period[] {
-  const crashedMs = runs.at(-1)!.startMs
-  const [first] = story.jobs
-    .flatMap((job) => (job.partition === partition ? job.runs : []))
-    .filter(({ startMs }) => startMs > crashedMs)
-    .sort((one, other) => one.startMs - other.startMs)
-  if (first === undefined) return []
-  const assignedMs = Math.min(first.startMs, crashedMs + SESSION_TIMEOUT_MS + SLACK_MS)
-  const running = story.runsOf(first.worker).filter(({ startMs }) => startMs < assignedMs)
-  return [[crashedMs, Math.min(first.startMs, Math.max(crashedMs, ...running.map(overMs)))]]
-}
-
 export const FAULTS = {
   async 'a rolling deploy'(story) {
     const heldUntilMs = new Map<number, number>()
@@ -167,15 +141,16 @@ export const FAULTS = {
   async 'a record that crashes its worker'(story) {
     story.send({ ms: 0, partition: below(story.stage.random, PARTITIONS), isCrashing: true })
     const crashing = story.jobs.at(-1)!
-    let held: Period[] | undefined
     return {
       waitMs(wait) {
-        held ??= [
-          ...crashing.runs.map(({ startMs }): Period => [startMs, startMs + SESSION_TIMEOUT_MS + SLACK_MS]),
-          ...isolations(story, crashing),
-          ...lastIsolation(story, crashing),
-        ]
-        return coveredMs(wait, held) + SLACK_MS
+        const takeovers = crashing.runs.map(({ startMs }): Period => [startMs, startMs + SESSION_TIMEOUT_MS + SLACK_MS])
+        const owners = 1 + takeovers.filter(([fromMs, toMs]) => toMs > wait.fromMs && fromMs < wait.run.startMs).length
+        const { runs } = story.jobs.find((job) => job.runs.includes(wait.run))!
+        // A job that has been in several crashes may let the others go first, and then wait for another suspect.
+        const isPrime = runs.indexOf(wait.run) >= 2
+        const reruns = story.jobs.flatMap((job) => job.runs.slice(1).map((run): Period => [run.startMs, overMs(run)]))
+        const heldMs = coveredMs(wait, isPrime ? [...takeovers, ...reruns] : takeovers)
+        return heldMs + (owners + Number(isPrime)) * HOLD_MS_MAX + SLACK_MS
       },
       mayRepeat: (run) => run.worker.isOver && overMs(run) > run.worker.endMs! - COMMIT_MS,
     }
