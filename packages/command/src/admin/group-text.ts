@@ -92,7 +92,7 @@ export function descriptionText(description: ListedGroup, { cluster }: CommonOpt
 }
 
 const ALONE =
-  'runs alone, because it is suspected of crashing its process; its consumer starts no other call until it ends'
+  'runs alone, because it is suspected of crashing its process; its consumer starts no other call for up to 30 s'
 
 export function inFlightText({ records, blocked }: OutputOf<'inFlight'>, stdout: Output): string {
   const missing = blocked.map(({ pid, host }) =>
