@@ -8,6 +8,7 @@ import { row, section } from './pages.js'
 const reminders = section('runbook.md', 'Reminders fail or are overdue')
 const letters = section('runbook.md', 'Records went to the dead letters')
 const jobs = section('runbook.md', 'Jobs wait or fail')
+const delayed = row('A job waits for its next attempt')
 const failed = row('Failed jobs')
 
 const runnerIn =
@@ -37,6 +38,24 @@ test('the commands show why jobs wait or have failed, and get them going again',
   expect(await queue.result('failed')).toBe('printed')
   expect(await queue.result('waiting')).toBe('printed')
   expect((await queue.get('running'))?.state).toBe('cancelled')
+})
+
+test('the commands start one job in its backoff now, and then the rest', async () => {
+  const { walrus: log, dir } = await openLog()
+  const queue = await log.queue('mails')
+  await using _console = await listenConsole(log)
+  const run = (command: string) => runnerIn(dir)(command.replace('QUEUE', 'mails').replace('ID', 'first'))
+  queue.work((_input, { attempt }) => (attempt > 1 ? 'sent' : Promise.reject(new Error('down'))), {
+    retryMs: [86_400_000],
+  })
+  for (const id of ['first', 'second']) await queue.add({}, { id })
+  await expect.poll(() => queue.counts()).toMatchObject({ delayed: 2 })
+
+  await run(delayed.command('walrus queue run'))
+  expect(await queue.result('first')).toBe('sent')
+  expect((await queue.get('second'))?.state).toBe('delayed')
+  await run(delayed.command('walrus queue retry QUEUE --delayed'))
+  expect(await queue.result('second')).toBe('sent')
 })
 
 test('after an outage, the commands retry one group of failed jobs, remove one job, and retry the rest', async () => {
