@@ -3,7 +3,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
-import { describe, expect, it } from 'vitest'
+import { Walrus } from '@walrus-log/actors'
+import { describe, expect, it, vi } from 'vitest'
 import { type IngestOptions, type IngestSummary, ingest } from '#cluster/index.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
@@ -99,6 +100,47 @@ describe('each line of a rotated log is ingested once, in order,', () => {
     expect(await logs.resume()).toMatchObject({ records: 1, resumed: 1, verified: true })
     logs.write('app.log', 'day 2, line 1')
     expect(await logs.resume()).toMatchObject({ records: 1, resumed: 2, verified: true })
+    expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 2, line 1'])
+  })
+
+  it.for([
+    ['appends', ''],
+    ['keeps its position', '\0'.repeat(28)],
+  ])('when it is truncated during a run, and its writer %s', async ([, hole]) => {
+    const logs = new Logs()
+    const [old, next] = [
+      ['day 1, line 1', 'day 1, line 2'],
+      ['day 2, first line', 'day 2, second line'],
+    ]
+    logs.write('app.log', old[0])
+    await logs.resume()
+    logs.write('app.log', old[1])
+    const onPlan = () => {
+      fs.copyFileSync(logs.file('app.log'), logs.file('app.log.1'))
+      fs.writeFileSync(logs.file('app.log'), hole)
+      logs.write('app.log', ...next)
+    }
+    const summary = await ingest({ files: [logs.file('app.log')], dir: logs.dir, resume: true }, { onPlan })
+    expect(summary).toMatchObject({ records: 0, rejects: [{ reason: expect.stringContaining('lost its last') }] })
+    expect(await logs.resume()).toMatchObject({ records: 3, rejected: 0, verified: true })
+    expect(await logs.values()).toEqual([...old, ...next])
+  })
+
+  it('when it is truncated after a run has recognised it', async () => {
+    const logs = new Logs()
+    logs.write('app.log', 'day 1, line 1')
+    await logs.resume()
+    logs.write('app.log', 'day 1, line 2')
+    const log = await Walrus.open(logs.dir)
+    const topic = log.topic.bind(log)
+    vi.spyOn(log, 'topic').mockImplementationOnce((...args) => {
+      fs.copyFileSync(logs.file('app.log'), logs.file('app.log.1'))
+      fs.writeFileSync(logs.file('app.log'), 'day 2, line 1\n')
+      return topic(...args)
+    })
+    const run = ingest({ files: [logs.file('app.log')], walrus: log, resume: true }).finally(() => log.close())
+    await expect(run).rejects.toThrow('was truncated while it was being opened')
+    expect(await logs.resume()).toMatchObject({ records: 2, verified: true })
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 2, line 1'])
   })
 

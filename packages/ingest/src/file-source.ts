@@ -1,19 +1,22 @@
 import type { FileHandle } from 'node:fs/promises'
 import { gunzip, isGzipDamage } from './gzip.js'
+import { type HeadSample, hasHead } from './head-sample.js'
 import { PeekingSource } from './peeking-source.js'
 
 /**
  * Reads a file from `position` up to `sizeBytes`. Data appended later is left for the next run. The size is stored for resuming before the file is
- * read, so this run must stop exactly there.
+ * read, so this run must stop exactly there. If the file is truncated meanwhile, the rest is missing, even if the file has grown again.
  */
 export class FileSource extends PeekingSource {
   readonly #handle: FileHandle
+  readonly #head: HeadSample | undefined
   #position: number
   #leftBytes: number
 
-  constructor(handle: FileHandle, position: number, sizeBytes: number) {
+  constructor(handle: FileHandle, position: number, sizeBytes: number, head: HeadSample | undefined) {
     super()
     this.#handle = handle
+    this.#head = head
     this.#position = position
     this.#leftBytes = sizeBytes - position
   }
@@ -26,6 +29,7 @@ export class FileSource extends PeekingSource {
     const length = Math.min(space.length, this.#leftBytes)
     if (length === 0) return 0
     const { bytesRead } = await this.#handle.read(space, 0, length, this.#position)
+    if (this.#head && !hasHead(this.#handle, this.#head, this.#position + bytesRead)) return 0
     this.#position += bytesRead
     this.#leftBytes -= bytesRead
     return bytesRead

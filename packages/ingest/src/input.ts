@@ -4,6 +4,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { WalrusError } from '@walrus-log/core'
 import { gzipContentBytes, gzipTrailerOf, isGzipDamage, isGzipTruncated } from './gzip.js'
+import type { HeadSample } from './head-sample.js'
 
 /** A file or stream to read records from. */
 export interface Input {
@@ -21,6 +22,8 @@ export interface Input {
   encoding: string | undefined
   /** The number of NUL bytes at the start, which are not read. `copytruncate` leaves them if the writer keeps its position. */
   holeBytes?: number | undefined
+  /** Set by `openInput` for a file that is not compressed. */
+  headSample?: HeadSample | undefined
   /** In ascending order. */
   seams?: readonly Seam[] | undefined
   /** Other names of the same file that the run was given. */

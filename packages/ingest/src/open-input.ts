@@ -4,6 +4,7 @@ import { checkNonAscii } from './detect/encoding.js'
 import type { Hints } from './detect/hints.js'
 import type { OpenInput } from './feed/feeder.js'
 import { WAITING_NOTE, wholeLinesBytes } from './feed/last-line.js'
+import { headSampleOf } from './head-sample.js'
 import { type Input, unpacked } from './input.js'
 import type { Layout } from './layout.js'
 import { listed } from './listed.js'
@@ -40,6 +41,8 @@ export async function openInput(
   const input = { ...(await unpacked(named, signal)) }
   const isFile = input.path !== null && input.sizeBytes !== null
   if (isFile) input.holeBytes ??= await holeBytesOf(input, signal)
+  if (isFile && input.gzipBytes === undefined)
+    input.headSample ??= await headSampleOf(input.path!, input.holeBytes!, input.sizeBytes!)
   try {
     return await detected(input, settings, signal)
   } catch (error) {

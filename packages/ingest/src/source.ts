@@ -25,7 +25,7 @@ export async function openBytes(input: Input, signal: AbortSignal | undefined): 
   const from = Math.min(holeBytes, sizeBytes)
   const source =
     gzipBytes === undefined
-      ? new FileSource(handle, from, sizeBytes)
+      ? new FileSource(handle, from, sizeBytes, input.headSample)
       : new GzipSource(handle, gzipBytes, from, sizeBytes)
   return seams.length === 0 ? source : new SplicedSource(source, from, sizeBytes, seams)
 }

@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { NEWLINE } from '../boundaries/boundaries.js'
 import { gzipContentBytes, gzipTrailerOf, readGzip } from '../gzip.js'
+import { type HeadSample, hasHead } from '../head-sample.js'
 import { invalid } from '../options.js'
 import type { ContentIdentity } from './ingested-files.js'
 
@@ -29,6 +30,7 @@ export class FileIdentity {
   readonly inode: number
   /** See `Input`. */
   holeBytes = 0
+  headSample: HeadSample | undefined
   readonly #gzipBytes: number | undefined
   readonly #fingerprints = new Map<number, number>()
 
@@ -95,17 +97,17 @@ export class FileIdentity {
   async read(position: number, length: number): Promise<Buffer> {
     const handle = await open(this.path, 'r')
     try {
-      if ((await handle.stat()).ino !== this.inode) {
-        throw invalid(
-          'files',
-          `${this.path} was renamed while it was being opened: run this again; nothing was written`,
-        )
-      }
+      if ((await handle.stat()).ino !== this.inode) throw this.#changed('renamed')
       if (this.#gzipBytes !== undefined) return await readGzip(handle, this.#gzipBytes, position, length)
       const { buffer, bytesRead } = await handle.read(Buffer.alloc(length), 0, length, position)
+      if (this.headSample && !hasHead(handle, this.headSample)) throw this.#changed('truncated')
       return buffer.subarray(0, bytesRead)
     } finally {
       await handle.close()
     }
+  }
+
+  #changed(how: string): Error {
+    return invalid('files', `${this.path} was ${how} while it was being opened: run this again; nothing was written`)
   }
 }

@@ -268,8 +268,10 @@ async function takeRejected(
 
 /** Opens the gzip files that may contain new records, and skips the others. */
 async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: readonly SourceFile[]) {
-  const identityOf = async ({ path, fileBytes, inode, gzipBytes, holeBytes = 0 }: OpenInput): Promise<FileIdentity> =>
-    Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes })
+  const identityOf = async (input: OpenInput): Promise<FileIdentity> => {
+    const { path, fileBytes, inode, gzipBytes, holeBytes = 0, headSample } = input
+    return Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes, headSample })
+  }
   const known = new Map<OpenInput, FileIdentity>()
   for (const input of named) if (!isPacked(input)) known.set(input, await identityOf(input))
   const skipped = await skippedOf(named.filter(isPacked), [...known.values()], sources)
