@@ -7,6 +7,7 @@ import { Walrus } from '@walrus-log/actors'
 import { describe, expect, it, vi } from 'vitest'
 import { type IngestOptions, type IngestSummary, ingest } from '#cluster/index.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { until } from '../../core/test/support/waiting.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
 /** A service's log files, with methods to write, rotate and ingest them. */
@@ -164,6 +165,27 @@ describe('each line of a rotated log is ingested once, in order,', () => {
       logs.rotate()
     }
     expect(await logs.values()).toEqual(['started', 'started', 'started'])
+  })
+
+  it.for([
+    ['app.csv', 'id,name\n', '1,one\n', 1],
+    ['app.log', '\ufeff', 'one\n', 1],
+  ] as const)('when a copy of %s has no record, and the log begins like it', async ([name, header, line, records]) => {
+    const logs = new Logs()
+    fs.writeFileSync(logs.file(name), header + line)
+    fs.writeFileSync(logs.file(`${name}.1`), header)
+    expect(await logs.resume([name, `${name}.1`])).toMatchObject({ records, verified: true })
+  })
+
+  it('when a renamed file has only the banner with which the next one begins', async ({ skip }) => {
+    const logs = new Logs()
+    logs.write('app.log', 'started')
+    const { birthtimeMs } = fs.statSync(logs.file('app.log'))
+    if (birthtimeMs === 0) skip()
+    await until(() => Date.now() > birthtimeMs + 50)
+    logs.rotate()
+    logs.write('app.log', 'started', 'working')
+    for (const records of [3, 0]) expect(await logs.resume()).toMatchObject({ records, verified: true })
   })
 
   it('when it is renamed while it is read', async () => {

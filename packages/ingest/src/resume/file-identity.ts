@@ -31,6 +31,8 @@ export class FileIdentity {
   /** See `Input`. */
   holeBytes = 0
   headSample: HeadSample | undefined
+  /** The file has at most a header, so nothing in it can be stored twice. */
+  isBlank = false
   readonly #gzipBytes: number | undefined
   readonly #fingerprints = new Map<number, number>()
 

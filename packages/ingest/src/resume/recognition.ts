@@ -1,4 +1,4 @@
-import { readdir } from 'node:fs/promises'
+import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { nameUnpacked } from '../format.js'
 import { listed } from '../listed.js'
@@ -69,12 +69,12 @@ export async function recognise(
   )
   const named = [...files, ...[...skipped.keys()].map(({ input }) => ({ path: resolve(input.path!) }))]
   for (const [index, file] of files.entries()) {
-    if (found[index] !== undefined || file.bytes === file.holeBytes) continue
+    if (found[index] !== undefined || file.isBlank) continue
     found[index] = await longerCopy(file, left)
     if (found[index] !== undefined) left.delete(found[index])
   }
   for (const [index, file] of files.entries()) {
-    if (found[index] !== undefined || file.bytes === file.holeBytes) continue
+    if (found[index] !== undefined || file.isBlank) continue
     await checkCopy(file, files)
     await checkTwin(file, files)
     const former = sources.findLast(({ path }) => path === file.path)
@@ -115,11 +115,18 @@ async function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): Pr
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = logOf(file.path)
   const log = path === file.path ? undefined : files.find((other) => other.path === path)
-  if (!log || !(await log.continues(await file.upTo(file.bytes)))) return
+  if (!log || !(await log.continues(await file.upTo(file.bytes))) || (await isOlder(file, log))) return
   throw changed(
     `all of ${file.path} is also at the beginning of ${log.path}`,
     'run this again if the log is being copied right now; otherwise ingest the first file alone without --resume, then resume both',
   )
+}
+
+/** Whether `file` was created before `log`, and so is no copy of it. Where the time of creation is unknown, Node reports 0 or `ctime`. */
+async function isOlder(file: FileIdentity, log: FileIdentity): Promise<boolean> {
+  const [older, newer] = await Promise.all([file, log].map(({ path }) => stat(path).catch(() => undefined)))
+  if (older?.ino !== file.inode || newer?.ino !== log.inode) return false
+  return older.birthtimeMs < newer.birthtimeMs && older.birthtimeMs !== older.ctimeMs
 }
 
 /** Throws if a file and its `.gz` counterpart have the same records, as during compression or after `gzip --keep`. */

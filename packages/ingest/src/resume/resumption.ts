@@ -270,7 +270,8 @@ async function takeRejected(
 async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: readonly SourceFile[]) {
   const identityOf = async (input: OpenInput): Promise<FileIdentity> => {
     const { path, fileBytes, inode, gzipBytes, holeBytes = 0, headSample } = input
-    return Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes, headSample })
+    const isBlank = input.layout.isEmpty || input.sizeBytes === holeBytes
+    return Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes, headSample, isBlank })
   }
   const known = new Map<OpenInput, FileIdentity>()
   for (const input of named) if (!isPacked(input)) known.set(input, await identityOf(input))
