@@ -157,6 +157,27 @@ describe('each line of a rotated log is ingested once, in order,', () => {
     expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 1, line 3', 'day 2, line 1'])
   })
 
+  it.for(['app__2026-01-31_00-00-00.log', 'app.log.2026-01-31_13'])('when it is copied to %s', async (copy) => {
+    const logs = new Logs()
+    const run = () => logs.resume(['app.log', copy])
+    logs.write('app.log', 'day 1, line 1')
+    fs.copyFileSync(logs.file('app.log'), logs.file(copy))
+    logs.write('app.log', 'day 1, line 2')
+    await logs.resume(['app.log'])
+    await expect(run()).rejects.toThrow('run this again')
+    fs.writeFileSync(logs.file('app.log'), 'day 2, line 1\n')
+    expect(await run()).toMatchObject({ records: 1, verified: true })
+    expect(await logs.values()).toEqual(['day 1, line 1', 'day 1, line 2', 'day 2, line 1'])
+  })
+
+  it('when its rotated files have a date before the extension', async () => {
+    const logs = new Logs()
+    const names = ['app-2026-01-30.log', 'app-2026-01-31T10-00-00.000.log', 'app.log']
+    for (const name of names) logs.write(name, name)
+    await logs.resume(names.toReversed(), { topic: 'app' })
+    expect(await logs.values()).toEqual(names)
+  })
+
   it('when all of its files start with the same bytes', async () => {
     const logs = new Logs()
     for (let day = 0; day < 3; day++) {

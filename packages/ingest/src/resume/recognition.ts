@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { nameUnpacked } from '../format.js'
 import { listed } from '../listed.js'
 import { invalid } from '../options.js'
-import { hasLogName, isSameLog, logOf } from '../rotation.js'
+import { hasLogName, isSameLog, originalOf } from '../rotation.js'
 import { FileIdentity } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 import { isPackedFrom, type PackedLog } from './packed-log.js'
@@ -100,7 +100,7 @@ async function isInPlace(source: SourceFile): Promise<boolean> {
  * the entry may be longer than the file. Verification checks that the remaining lines match.
  */
 async function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): Promise<SourceFile | undefined> {
-  const log = logOf(file.path)
+  const log = originalOf(file.path)
   if (log === file.path) return undefined
   for (const source of left) {
     // All files with a hole begin alike, but only copies have the same hole.
@@ -113,7 +113,7 @@ async function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): Pr
 
 /** Throws if a rotated log duplicates the beginning of the current log, which happens in the middle of a rotation. */
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
-  const path = logOf(file.path)
+  const path = originalOf(file.path)
   const log = path === file.path ? undefined : files.find((other) => other.path === path)
   if (!log || !(await log.continues(await file.upTo(file.bytes))) || (await isOlder(file, log))) return
   throw changed(
