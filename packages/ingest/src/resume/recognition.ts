@@ -4,7 +4,7 @@ import { nameUnpacked } from '../format.js'
 import { listed } from '../listed.js'
 import { invalid } from '../options.js'
 import { hasLogName, isSameLog, originalOf } from '../rotation.js'
-import { FileIdentity } from './file-identity.js'
+import { BEGINNING_BYTES_MAX, FileIdentity } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 import { isPackedFrom, type PackedLog } from './packed-log.js'
 
@@ -115,7 +115,9 @@ async function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): Pr
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = originalOf(file.path)
   const log = path === file.path ? undefined : files.find((other) => other.path === path)
-  if (!log || !(await log.continues(await file.upTo(file.bytes))) || (await isOlder(file, log))) return
+  if (!log || !(await log.continues(await file.upTo(file.bytes)))) return
+  // A short file may have only the banner with which each file of this log begins.
+  if (file.bytes <= BEGINNING_BYTES_MAX && (await isOlder(file, log))) return
   throw changed(
     `all of ${file.path} is also at the beginning of ${log.path}`,
     'run this again if the log is being copied right now; otherwise ingest the first file alone without --resume, then resume both',
