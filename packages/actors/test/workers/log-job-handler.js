@@ -86,7 +86,8 @@ export default async function handle({ kind, directory, value }, context) {
       return never()
     },
     'full heap'() {
-      for (const kept = []; ; ) kept.push(new Array(1000).fill(kept.length))
+      // Without a call such as this one, Node 26 never interrupts the loop.
+      for (const kept = []; ; ) kept.push(new Array(1000).fill(performance.now()))
     },
     'leave a throw': () =>
       leave(() => {

@@ -271,7 +271,11 @@ async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: 
   const identityOf = async (input: OpenInput): Promise<FileIdentity> => {
     const { path, fileBytes, inode, gzipBytes, holeBytes = 0, headSample } = input
     const isBlank = input.layout.isEmpty || input.sizeBytes === holeBytes
-    return Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), { holeBytes, headSample, isBlank })
+    return Object.assign(await FileIdentity.of(path!, fileBytes!, inode!, gzipBytes), {
+      holeBytes,
+      headSample,
+      isBlank,
+    })
   }
   const known = new Map<OpenInput, FileIdentity>()
   for (const input of named) if (!isPacked(input)) known.set(input, await identityOf(input))
