@@ -20,6 +20,7 @@ import { type Cursor, unhandledSpans } from './marks.js'
 
 /** The records that a group has lost in one partition. */
 export interface DropTally {
+  /** The number of records. */
   count: number
   /** The losses before this offset are in `count`. The cursor may still be before it, if its member has not committed since. */
   to: number

@@ -26,7 +26,10 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   /** The topics that the group's transactions have appended to. Omitted if there are none. */
   outputs?: string[]
   /** Sorted by partition. */
-  cursors: (CursorEntry & { tally?: DropTally })[]
+  cursors: (CursorEntry & {
+    /** What retention and trims have taken from the group in this partition. */
+    tally?: DropTally
+  })[]
 }
 
 /** Identifies the consumer that a member represents. Older clients and Kafka clients do not send it. */
