@@ -26,6 +26,7 @@ import '#actors/entities/open-entities.js'
 import '#actors/log/groups/admin/redrive.js'
 import '#actors/log/groups/each/transform-run.js'
 import '#actors/log/queue/job-queue.js'
+import '#actors/walrus/nodemon.js'
 
 /** No batch here is larger than its lane. */
 const NO_LARGE_BATCHES = {} as LargeBatches
