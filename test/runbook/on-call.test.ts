@@ -38,6 +38,12 @@ test('the commands show why jobs wait or have failed, and get them going again',
   expect(await queue.result('failed')).toBe('printed')
   expect(await queue.result('waiting')).toBe('printed')
   expect((await queue.get('running'))?.state).toBe('cancelled')
+
+  const delayed = row('A job waits for')
+  await queue.add((await queue.get('waiting'))!.input!, { id: 'tomorrow', afterMs: 86_400_000 })
+  expect(await run(delayed.command('walrus queue jobs'))).toContain('tomorrow')
+  await run(delayed.command('walrus queue run'), 'tomorrow')
+  expect(await queue.result('tomorrow')).toBe('printed')
 })
 
 test('the commands start one job in its backoff now, and then the rest', async () => {
