@@ -39,13 +39,26 @@ class RetainedReader extends SegmentReader {
     try {
       return super.locateSegment(offset)
     } catch (error) {
-      const directory = this.#directory
-      const first = isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE' ? error.first! : 0
-      if (offset >= first || !this.#fs.exists(path.join(directory, STATE_FILE))) throw error
-      if (offset < loadState(this.#fs, directory).offsetFirst) throw error
-      const message = `${directory} lacks the offsets from ${offset} up to ${first}, which were not trimmed; put the missing segment back, or close the log and run '${verifyCommand(directory, 'partition')}'`
-      throw new WalrusError('SEGMENT_CORRUPT', message, { file: directory, offset })
+      throw this.#errorAt(offset, error)
     }
+  }
+
+  /** If no segment is left, only the read finds out. */
+  override fill(...args: Parameters<SegmentReader['fill']>): ReadFill {
+    try {
+      return super.fill(...args)
+    } catch (error) {
+      throw this.#errorAt(args[0].offset, error)
+    }
+  }
+
+  #errorAt(offset: number, error: unknown): unknown {
+    const directory = this.#directory
+    const first = isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE' ? error.first! : 0
+    if (offset >= first || !this.#fs.exists(path.join(directory, STATE_FILE))) return error
+    if (offset < loadState(this.#fs, directory).offsetFirst) return error
+    const message = `${directory} lacks the offsets from ${offset} up to ${first}, which were not trimmed; put the missing segment back, or close the log and run '${verifyCommand(directory, 'partition')}'`
+    return new WalrusError('SEGMENT_CORRUPT', message, { file: directory, offset })
   }
 }
 
