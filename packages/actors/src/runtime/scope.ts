@@ -8,6 +8,8 @@ const CLOSING_MS_MAX = 5000
 export class Scope {
   /** Set once the scope has ended. Calls that it cuts short reject with this. */
   reason: WalrusError | undefined
+  /** The error for which the incarnation ends, from when it has failed. */
+  failure: Error | undefined
   readonly #owned = new Set<() => unknown>()
 
   requireOpen(): void {

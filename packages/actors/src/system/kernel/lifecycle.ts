@@ -65,6 +65,7 @@ export class Lifecycle {
     }
     if (cell.state >= SUSPENDED) return
     const kernel = this.#kernel
+    if (cell.extras?.scope !== undefined && !cell.extras.isRefusing) cell.extras.scope.failure = error
     kernel.report('failed', cell, { error })
     if (this.#settleStart(cell, error)) return
     if (!isAnswered) kernel.reportUnnoticed('failed', cell, error)
@@ -90,6 +91,7 @@ export class Lifecycle {
     }
     cell.state = RUNNING
     if (cell.extras !== null) cell.extras.isPaused = false
+    if (cell.extras?.scope !== undefined) cell.extras.scope.failure = undefined
     this.#kernel.supervisor.resumeEscalated(cell)
     this.#kernel.schedule(cell)
   }
