@@ -49,6 +49,12 @@ export async function queue({ walrus, promises, forever }) {
     return input.id
   }
 
+  /** A suspect would be delayed for ten times as long as the log was closed. @param {string} id */
+  async function resultOf(id) {
+    const timer = setInterval(() => queue.retry(id, { delayed: true }).catch(() => {}), 200)
+    return queue.result(id).finally(() => clearInterval(timer))
+  }
+
   async function step() {
     const [id] = await times(1 + below(2), () => add())
     promises.mark('result', id, await queue.result(id))
@@ -68,8 +74,7 @@ export async function queue({ walrus, promises, forever }) {
       const worker = work()
       for (const [id, state] of promises.marked('added', 0)) {
         // A job fails if it was running at five kills or power failures in a row.
-        if (state === null)
-          await queue.result(String(id)).catch((error) => assert.match(error.message, /HANDLER_CRASHED/))
+        if (state === null) await resultOf(String(id)).catch((error) => assert.match(error.message, /HANDLER_CRASHED/))
       }
       await worker.close()
       await auditJobs(promises, queue)
