@@ -7,6 +7,8 @@ export interface MissingNodes {
   hasOthers?: boolean
   /** Whether one of their addresses leads to a node of another cluster. */
   meetsOtherCluster?: boolean
+  /** Whether one of the other nodes has a full disk. */
+  isDiskFull?: boolean
 }
 
 /**
@@ -24,12 +26,16 @@ export function clusterTimeoutError(
   const who = names.length === 0 ? `node ${last} does` : `nodes ${names.join(', ')} and ${last} do`
   const reason = last === undefined ? 'all nodes answer, but too few of them can write' : `${who} not answer`
   const wrongCluster = missing.meetsOtherCluster ? ', and an address of this cluster leads to another cluster' : ''
-  return outageError(what, `${reason}${wrongCluster}; check 'walrus cluster status', then ${remedy}`, isInDoubt)
+  if (!missing.isDiskFull)
+    return outageError(what, `${reason}${wrongCluster}; check 'walrus cluster status', then ${remedy}`, isInDoubt)
+  const cause = new WalrusError('DISK_FULL', "a node's disk is full; free some space")
+  const advice = `a node's disk is full, so free some space, then ${remedy}`
+  return outageError(what, `${reason}${wrongCluster}; ${advice}`, isInDoubt, cause)
 }
 
 /** For a call that has timed out. The cause of an `UNKNOWN_OUTCOME` tells an outage from a failing disk. */
-export function outageError(what: string, reason: string, isInDoubt: boolean): WalrusError {
-  if (!isInDoubt) return new WalrusError('NO_QUORUM', `${what} was not done, because ${reason}`)
-  const cause = new WalrusError('NO_QUORUM', 'the call got no answer in time')
+export function outageError(what: string, reason: string, isInDoubt: boolean, root?: Error): WalrusError {
+  if (!isInDoubt) return new WalrusError('NO_QUORUM', `${what} was not done, because ${reason}`, { cause: root })
+  const cause = new WalrusError('NO_QUORUM', 'the call got no answer in time', { cause: root })
   return new WalrusError('UNKNOWN_OUTCOME', `${what} may or may not have succeeded, because ${reason}`, { cause })
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { isLackOfRoom } from '#actors/log/common/disk-room.js'
 import { decodeRefusal, encodeTimeout } from '#actors/log/lanes/outcome.js'
 
 test.each([
@@ -13,4 +14,10 @@ test.each([
   const message = expect.stringContaining(words)
   expect(decodeRefusal(encodeTimeout('untaken', missing), 't/0')).toMatchObject({ code: 'NO_QUORUM', message })
   expect(decodeRefusal(encodeTimeout('unanswered', missing), 't/0')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message })
+})
+
+test.each(['untaken', 'unanswered'] as const)('a batch that is %s beside a full disk has that as its cause', (kind) => {
+  const [full, other] = [true, false].map((isFull) => decodeRefusal(encodeTimeout(kind, [3], false, isFull), 't/0'))
+  expect([full.code, isLackOfRoom(full), isLackOfRoom(other)]).toEqual([other.code, true, false])
+  expect(full.message).toContain("node 3 does not answer; a node's disk is full")
 })

@@ -16,6 +16,10 @@ const ASK_MS = 12_000
 /** How often the nodes are pinged while calls are in flight. `GONE_MS` is the ping timeout, the same as between nodes. */
 const PING_MS = 1500
 const GONE_MS = 3000
+/** After so many refusals between two pings, the nodes are pinged although no call is in flight, to find out whether a disk is full. */
+const REFUSALS_MIN = 5
+/** How long a node's report of a full disk counts. A disk at its limit is full one moment, and has room the next. */
+const DISK_FULL_MS = 10_000
 
 /** Errors after which another node may succeed: nothing was done, or the outcome is unknown. They include failures of a node's own disk. */
 const TRANSIENT = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
@@ -57,6 +61,9 @@ export class NodeConnections {
   #turn = 0
   /** The number of calls in flight. */
   #open = 0
+  #refusals = 0
+  /** By node. */
+  readonly #fullUntilMs = new Map<number, number>()
   #pingTimer: Timer | undefined
   #isClosed = false
 
@@ -96,6 +103,12 @@ export class NodeConnections {
     return this.#identity.mismatchAt(absent.length === this.#nodes.length ? [...absent, ...this.#seeds] : absent)
   }
 
+  /** The nodes that have recently reported a full disk. */
+  get full(): number[] {
+    const nowMs = this.#machine.nowMs()
+    return this.#nodes.map(({ id }) => id).filter((id) => nowMs < (this.#fullUntilMs.get(id) ?? nowMs))
+  }
+
   isConnected(node: number, isLoad = false): boolean {
     return this.#links.isConnected(node, isLoad)
   }
@@ -113,6 +126,9 @@ export class NodeConnections {
     try {
       const via = { greeting: this.#links.greetingOf(node, isLoad), port: this.#links.portOf(node, isLoad) }
       return await call(this.#links.to(node, ASK_MS, isLoad, onProgress), featuresOfGreeting(via.greeting), via)
+    } catch (error) {
+      if (isTransient(error)) this.#refusals++
+      throw error
     } finally {
       this.#open--
     }
@@ -136,6 +152,9 @@ export class NodeConnections {
     try {
       const options = { timeoutMs: ASK_MS, isLoad: true, onProgress, onParts }
       return (await connection.ask(name, args as never, options)) as ReturnType<NodeCalls[Name]>
+    } catch (error) {
+      if (isTransient(error)) this.#refusals++
+      throw error
     } finally {
       this.#open--
     }
@@ -216,6 +235,8 @@ export class NodeConnections {
   #learn(nodes: readonly KnownNode[]): void {
     // Ignore an empty list, which a node returns if it has only just started.
     if (nodes.length === 0) return
+    for (const { id, isDiskFull } of nodes)
+      if (isDiskFull) this.#fullUntilMs.set(id, this.#machine.nowMs() + DISK_FULL_MS)
     this.#nodes = nodes
     this.#identity.addresses = nodes
     this.#links.setAddresses(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
@@ -232,7 +253,8 @@ export class NodeConnections {
     this.#pingTimer ??= this.#machine.after(PING_MS, () => {
       this.#pingTimer = undefined
       if (this.#open > 0) this.#schedulePing()
-      if (this.#open > 0 || this.missing.length > 0) this.#pingAll()
+      if (this.#open > 0 || this.missing.length > 0 || this.#refusals >= REFUSALS_MIN) this.#pingAll()
+      this.#refusals = 0
     })
   }
 

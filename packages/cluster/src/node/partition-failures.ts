@@ -4,6 +4,9 @@ import { nameConflict } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
 import type { Part, PartDependencies } from './part.js'
 
+/** A failure crosses threads as its message, which begins with its code. */
+const NO_ROOM = /\b(ENOSPC|EDQUOT|DISK_FULL):/
+
 export class PartitionFailures implements Part {
   readonly #options: PartDependencies<'catalog'>
   /** The reason why each partition's files are unusable, or null once they are usable again. */
@@ -40,6 +43,12 @@ export class PartitionFailures implements Part {
       if (conflict === undefined) return { partition, message }
     }
     return undefined
+  }
+
+  /** Whether a replica or the metadata lacks room. `metadata` is the reason why that cannot be written. */
+  isDiskFull(metadata: string | undefined): boolean {
+    for (const message of this.#failures.values()) if (message !== null && NO_ROOM.test(message)) return true
+    return NO_ROOM.test(metadata ?? '')
   }
 
   dropDeleted(): void {

@@ -178,6 +178,8 @@ export interface Destination {
   missing(): readonly number[]
   /** Whether a node of another cluster responds at a missing node's address. */
   readonly meetsOtherCluster?: boolean
+  /** @internal Whether a node has recently reported a full disk. */
+  readonly isDiskFull?: boolean
   /** @internal Only for a cluster: its further calls. */
   readonly cluster?: ClusterCalls
   /** @internal Only for a shared log: its further calls. */

@@ -70,10 +70,10 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
   return -(errno * 2 ** KIND_BITS + KINDS.indexOf(kind) + 1)
 }
 
-/** How many bits of an outcome hold node ids. Three flag bits follow, for "more nodes missing", "long ids" and "another cluster responded". */
+/** How many bits of an outcome hold node ids. Four flag bits follow, for "more nodes missing", "long ids", "another cluster responded" and "a disk is full". */
 const NODES_BITS = 40
-/** With this fourth flag, the log is shared, and those bits hold its owner's process id instead. */
-const OF_OWNER = 8 * 2 ** NODES_BITS
+/** With this fifth flag, the log is shared, and those bits hold its owner's process id instead. */
+const OF_OWNER = 16 * 2 ** NODES_BITS
 /** The width of a node id. An outcome has room for five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }
 
@@ -82,12 +82,14 @@ export function encodeTimeout(
   kind: 'untaken' | 'unanswered',
   missing: readonly number[],
   meetsOtherCluster = false,
+  isDiskFull = false,
 ): number {
   const isLong = missing.some((node) => node >= 2 ** ID_BITS.short)
   const bits = isLong ? ID_BITS.long : ID_BITS.short
   const named = missing.slice(0, NODES_BITS / bits)
   const ids = named.reduceRight((higher, node) => higher * 2 ** bits + node, 0)
-  const flags = Number(named.length < missing.length) + 2 * Number(isLong) + 4 * Number(meetsOtherCluster)
+  const flags =
+    Number(named.length < missing.length) + 2 * Number(isLong) + 4 * Number(meetsOtherCluster) + 8 * Number(isDiskFull)
   return encodeRefusal(kind) - (ids + flags * 2 ** NODES_BITS) * 2 ** KIND_BITS
 }
 
@@ -110,7 +112,7 @@ function missingOf(packed: number): MissingNodes {
   const base = 2 ** (flags & 2 ? ID_BITS.long : ID_BITS.short)
   const nodes: number[] = []
   for (let ids = packed % 2 ** NODES_BITS; ids > 0; ids = Math.floor(ids / base)) nodes.push(ids % base)
-  return { nodes, hasOthers: flags % 2 === 1, meetsOtherCluster: flags >= 4 }
+  return { nodes, hasOthers: flags % 2 === 1, meetsOtherCluster: (flags & 4) !== 0, isDiskFull: flags >= 8 }
 }
 
 const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BITS) - 1]
