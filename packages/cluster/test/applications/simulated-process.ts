@@ -1,5 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import type { Walrus } from '@walrus-log/actors'
+// Opening a queue may load this, which virtual time would not wait for.
+import '@walrus-log/actors/internal/walrus/nodemon.js'
 import { installVirtualTime, switchTo, waitWhile } from '../../../actors/test/simulation/virtual-time.js'
 import { ConnectedProgram, type Setting } from '../programs/connected-program.js'
 import { ticks } from '../world/program.js'
