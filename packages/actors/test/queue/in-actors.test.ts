@@ -1,11 +1,13 @@
 // Workers that an actor has opened.
 
 import { expect, test } from 'vitest'
-import { defineActor, WalrusError, withTestKit } from '#actors/index.js'
+import { type ActorRef, defineActor, WalrusError, withTestKit } from '#actors/index.js'
 import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
 import { collectWarnings } from '../transaction/support.js'
 
 const HOUR_MS = 3_600_000
+
+type Converter = ActorRef<{ convert(input: unknown): void }>
 
 /** Its jobs take 20 s, so that its restarts are too rare to stop it. The job 'bad' then makes it throw. */
 const converter = (sleep: (ms: number) => Promise<void>, call: 'ask' | 'tell', errorOf: () => Error | undefined) =>
@@ -14,7 +16,7 @@ const converter = (sleep: (ms: number) => Promise<void>, call: 'ask' | 'tell', e
       const queue = await context.walrus.queue('jobs')
       queue.work(async (input) => {
         await sleep(20_000)
-        await (context.self as any)[call].convert(input)
+        await (context.self as unknown as Converter)[call].convert(input)
         await sleep(1000)
       })
     },
