@@ -39,7 +39,7 @@ export interface PlacedState extends PartitionState {
 export const STATE_MAGIC = 0x5350_4c57 // "WLPS"
 export const STATE_SLOT_BYTES = 64
 /** The distance between the slots. It keeps them in different sectors for any sector size up to 4 KiB. */
-const SLOT_DISTANCE_BYTES = 4096
+export const SLOT_DISTANCE_BYTES = 4096
 export const STATE_BYTES = 2 * SLOT_DISTANCE_BYTES
 const MAGIC_AT = 0
 const VERSION_AT = 4

@@ -1,5 +1,6 @@
 import path from 'node:path'
-import { isDiskFull, WalrusError } from '../errors.js'
+import { isDiskFull, systemErrorCode, WalrusError } from '../errors.js'
+import { decodeParked, encodeParked } from '../format/parked-producers.js'
 import {
   areSlotsEqual,
   decodePartitionState,
@@ -13,7 +14,9 @@ import {
   type StateUpdate,
   updateState,
 } from '../format/partition-state.js'
+import { decodeProducers, type ProducersFile } from '../format/producers-file.js'
 import { rewrite } from '../segment/rewrite.js'
+import { producersFileName } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 
@@ -45,7 +48,10 @@ function placedState(
   return { ...decodePartitionState(bytes, name), isWhole: isStateIntact(bytes, name), isEven: areSlotsEqual(bytes) }
 }
 
-/** Creates or repairs the state file. In a new file, the first offset is `offsetFirst`. If the disk is full, the next open tries again. */
+/**
+ * Creates or repairs the state file, and moves parked producers to their own file. In a new file, the first offset is `offsetFirst`. If the
+ * disk is full, the next open tries again.
+ */
 export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0): void {
   const placed = placedState(fs, directory)
   if (placed !== undefined && placed.sequence > 0 && placed.isWhole) {
@@ -53,6 +59,8 @@ export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0):
     return
   }
   try {
+    const parked = placed && loadParked(fs, directory)
+    if (parked !== undefined) publishFile(fs, directory, producersFileName(parked.baseOffset), parked.bytes)
     publishState(fs, directory, placed ?? { ...STATE_NONE, offsetFirst })
   } catch (error) {
     if (!isDiskFull(error)) throw error
@@ -70,6 +78,35 @@ function makeDurable(fs: FileSystem, directory: string): void {
     file.sync()
   } finally {
     file.close()
+  }
+}
+
+/** Durably stores the content of a `.producers` file without using any space: see `parked-producers.ts`. It replaces any earlier one. */
+export function parkProducers(fs: FileSystem, directory: string, snapshot: Uint8Array, offsetEnd: number): void {
+  withStateFile(fs, directory, (file) => {
+    // The second copy of the last update may not be durable yet.
+    file.sync()
+    for (const { position, bytes } of encodeParked(snapshot)) {
+      file.write(bytes, 0, bytes.length, position)
+      file.sync()
+    }
+  })
+  // This makes it count. Earlier releases ignore it, and open the partition without the sequences.
+  writeState(fs, directory, { producersSince: offsetEnd })
+}
+
+/** The snapshot that `parkProducers` has stored, while it is that of `producersSince`. */
+export function loadParked(fs: FileSystem, directory: string): (ProducersFile & { bytes: Uint8Array }) | undefined {
+  const name = path.join(directory, STATE_FILE)
+  try {
+    const state = readWholeFile(fs, name, STATE_BYTES)
+    const bytes = decodeParked(state)
+    if (bytes === undefined) return undefined
+    const file = decodeProducers(bytes, name)
+    return file.offsetEnd === decodePartitionState(state, name).producersSince ? { ...file, bytes } : undefined
+  } catch (error) {
+    if (['SEGMENT_CORRUPT', 'ENOENT'].includes(systemErrorCode(error))) return undefined
+    throw error
   }
 }
 

@@ -8,7 +8,7 @@ import { Region } from '#core/format/region.js'
 import { dropHalfBegun } from '#core/log/begin-partition.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
 import { decideRetention } from '#core/log/retention/trim.js'
-import { writeState } from '#core/log/state-file.js'
+import { checkState, writeState } from '#core/log/state-file.js'
 import { effectiveSegmentBytes } from '#core/log/topics/segment-size.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
@@ -77,15 +77,63 @@ describe.each([
         isDone = !disk.isDead
         if (seed === 0) disk.restart()
         else disk.losePower(randomOf(4 * calls + seed))
-        disk.bytesFree = Number.POSITIVE_INFINITY
-        dropHalfBegun(disk, DIRECTORY)
-        const again = open(disk, DIRECTORY, RECORDS)
         const place = `after ${calls} calls, seed ${seed}`
+        // Another program has taken whatever the trim has freed.
+        disk.bytesFree = bytesFree
+        dropHalfBegun(disk, DIRECTORY)
+        const full = open(disk, DIRECTORY, RECORDS)
+        expect(full.producers.lastSequence(PRODUCER), place).toBe(RECORDS - 1)
+        full.close()
+        disk.bytesFree = Number.POSITIVE_INFINITY
+        open(disk, DIRECTORY, RECORDS).close()
+        checkState(disk, DIRECTORY)
+        const again = open(disk, DIRECTORY, RECORDS)
         expect(readValues(DIRECTORY, again, disk), place).toHaveLength(again.offsetFirst === 0 ? RECORDS : 0)
-        if (bytesFree > 0) expect(again.producers.lastSequence(PRODUCER), place).toBe(RECORDS - 1)
+        expect(again.producers.lastSequence(PRODUCER), place).toBe(RECORDS - 1)
         expect(appendSynced(again, 'next'), place).toBe(RECORDS)
       }
     }
+  })
+})
+
+describe('a trim on a disk without a free byte keeps the sequences of many producers', () => {
+  function trimmed(producers: number, batches: number, segmentEntries: number) {
+    const disk = new SimulatedDisk()
+    const options = { fs: disk, segmentEntries, producersSince: 0 }
+    const log = openPartition(DIRECTORY, options)
+    for (let index = 0; index < producers * batches; index++) {
+      const [producerId, sequenceFirst] = [PRODUCER + (index % producers), Math.floor(index / producers)]
+      const origin = { producerId, producerEpoch: 1, sequenceFirst, timestampMs: START_MS }
+      log.appendBatch(encodeBatch([{ value: new Uint8Array(500) }], origin).region, 0)
+    }
+    log.sync()
+    disk.bytesFree = 0
+    trimAll(disk, log)
+    const isFreed = (): boolean => segmentBases(disk.list(DIRECTORY)).every((base) => base === log.offsetNext)
+    function expectSequences(): void {
+      disk.losePower(randomOf(1))
+      const table = openPartition(DIRECTORY, options).producers
+      for (let id = PRODUCER; id < PRODUCER + producers; id++) expect(table.lastSequence(id)).toBe(batches - 1)
+    }
+    return { disk, log, isFreed, expectSequences }
+  }
+
+  test.each([
+    ['without their older batches', 140, 4, 1000],
+    ['in the space of an earlier segment', 300, 2, 400],
+  ])('%s', (_, producers, batches, segmentEntries) => {
+    const { isFreed, expectSequences } = trimmed(producers, batches, segmentEntries)
+    expect(isFreed()).toBe(true)
+    expectSequences()
+  })
+
+  test('by waiting for room if nothing else can go', () => {
+    const { disk, log, isFreed, expectSequences } = trimmed(300, 1, 1000)
+    expect(isFreed()).toBe(false)
+    disk.bytesFree = 16 * 1024
+    trimAll(disk, log)
+    expect(isFreed()).toBe(true)
+    expectSequences()
   })
 })
 

@@ -5,6 +5,7 @@ import { loadSegmentId } from '../../segment/gaps.js'
 import { basesWithSuffix, indexFileName, PRODUCERS_SUFFIX, producersFileName } from '../../segment/segment-name.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { readWholeFile } from '../../storage/publish-file.js'
+import { loadParked } from '../state-file.js'
 
 // A `.producers` file is a snapshot of the idempotent producers' state at the end of its segment. The file of the last trimmed segment
 // is kept, as the snapshot for the start of the log. The state can therefore be rebuilt from the batches wherever the log is
@@ -21,7 +22,20 @@ export function loadProducers(
   fs: FileSystem,
   directory: string,
   offset: number,
-  base = basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).findLast((other) => other < offset),
+  base?: number,
+): readonly StoredProducer[] | undefined {
+  const last = base ?? basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).findLast((other) => other < offset)
+  const producers = loadFile(fs, directory, offset, last)
+  if (producers !== undefined || offset === 0 || offset === base) return producers
+  const parked = loadParked(fs, directory)
+  return parked?.offsetEnd === offset ? parked.producers : undefined
+}
+
+function loadFile(
+  fs: FileSystem,
+  directory: string,
+  offset: number,
+  base: number | undefined,
 ): readonly StoredProducer[] | undefined {
   if (base === undefined) return undefined
   const name = path.join(directory, producersFileName(base))

@@ -10,7 +10,8 @@ import {
 } from '../../format/batch.js'
 import type { SegmentGap } from '../../format/gaps-file.js'
 import { SEGMENT_HEADER_BYTES } from '../../format/layout.js'
-import { encodeProducers } from '../../format/producers-file.js'
+import { PARKED_BYTES_MAX } from '../../format/parked-producers.js'
+import { encodeProducers, type StoredProducer } from '../../format/producers-file.js'
 import type { Region } from '../../format/region.js'
 import { identifySegment, loadSegmentId } from '../../segment/gaps.js'
 import type { RecoveryMode } from '../../segment/recovery.js'
@@ -19,7 +20,9 @@ import { indexFileName, producersFileName, segmentFileName } from '../../segment
 import { walkHeaders } from '../../segment/walk.js'
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { publishFile } from '../../storage/publish-file.js'
+import { loadParked, parkProducers } from '../state-file.js'
 import { ProducerTable } from './idempotence.js'
+import { isKafkaProducer } from './kafka-producers.js'
 import { ID_LOST, loadProducers } from './producer-file.js'
 
 export interface ProducerRecoveryOptions {
@@ -159,24 +162,34 @@ function saveSnapshot(
 }
 
 /**
- * Rebuilds the producers' state at `offsetEnd`, where the segments of `bases` end. Returns a function that saves it, even after those
- * segments have been removed, and returns whether the disk had room.
+ * Durably saves the producers' state at `offsetEnd`, where the segments of `bases` end. If the disk has no room for its file, parks it in
+ * the state file. Returns false if it does not fit there either.
  */
-export function prepareSnapshot(
+export function saveProducersAt(
   fs: FileSystem,
   directory: string,
   bases: readonly number[],
   offsetEnd: number,
   since: number,
-): () => boolean {
+): boolean {
   const baseOffset = bases[bases.length - 1]
   const ends = { openBase: baseOffset, offsetNext: offsetEnd, offsetRemembered: offsetEnd }
   // Damage in trimmed records must not prevent their removal.
   const { table } = recoverProducers({ fs, directory, mode: 'skip', bases, since, ...ends })
-  const segmentId = loadSegmentId(fs, directory, baseOffset) ?? ID_LOST
-  const bytes = encodeProducers({ segmentId, baseOffset, offsetEnd, producers: table.states() })
-  return () => publishIfRoom(fs, directory, baseOffset, bytes)
+  const segment = { segmentId: loadSegmentId(fs, directory, baseOffset) ?? ID_LOST, baseOffset, offsetEnd }
+  const producers = table.states()
+  let bytes = encodeProducers({ ...segment, producers })
+  if (publishIfRoom(fs, directory, baseOffset, bytes)) return true
+  if (bytes.length > PARKED_BYTES_MAX) bytes = encodeProducers({ ...segment, producers: producers.map(withLastBatch) })
+  // An earlier parked snapshot that is still needed must not be overwritten.
+  if (bytes.length > PARKED_BYTES_MAX || (loadParked(fs, directory)?.offsetEnd ?? -1) >= bases[0]) return false
+  parkProducers(fs, directory, bytes, offsetEnd)
+  return true
 }
+
+/** A retry of an earlier batch is still a duplicate, but does not learn its offset. Kafka's producers would be refused, so theirs stay. */
+const withLastBatch = (producer: StoredProducer): StoredProducer =>
+  isKafkaProducer(producer.id, producer.epoch) ? producer : { ...producer, recent: producer.recent.slice(-1) }
 
 function publishIfRoom(fs: FileSystem, directory: string, base: number, snapshot: Uint8Array): boolean {
   try {

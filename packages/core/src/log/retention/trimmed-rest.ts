@@ -2,7 +2,8 @@
 // are the only source of the producers' sequences. Only the thread that writes the partition may do that. It needs no free space.
 //
 // What those segments preserve is first made durable elsewhere: the next offset is in `partition.state`, and the sequences are in a
-// `.producers` file. The partition may be left without a segment, like a replica that `beginPartition` has started.
+// `.producers` file, or parked in `partition.state` if the disk has no room for one. The partition may be left without a segment, like a
+// replica that `beginPartition` has started.
 
 import path from 'node:path'
 import { systemErrorCode } from '../../errors.js'
@@ -12,8 +13,8 @@ import { indexFileName, segmentBases, segmentFileName } from '../../segment/segm
 import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { fileBytes, removeIfExists } from '../../storage/publish-file.js'
 import { loadProducers } from '../producers/producer-file.js'
-import { prepareSnapshot } from '../producers/producer-recovery.js'
-import { loadState, writeState } from '../state-file.js'
+import { saveProducersAt } from '../producers/producer-recovery.js'
+import { ensureState, loadParked, loadState } from '../state-file.js'
 import { type OpenPlace, removeOldest } from './trim.js'
 
 /** Returns the base offsets of the segments whose records are all trimmed, if they take more than `restBytes`. The log ends at `end`. */
@@ -52,11 +53,16 @@ export function removeTrimmedRest(
   // A power failure may leave either of these as the first segment, so both must be intact.
   for (const base of next === undefined ? [last] : [last, next]) syncUnlessSealed(fs, directory, base)
   fs.syncDirectory(directory)
-  const isNeeded = since !== undefined && since < begin && loadProducers(fs, directory, begin) === undefined
-  const save = isNeeded ? prepareSnapshot(fs, directory, trimmed, begin, since) : undefined
-  const lacksRoom = save?.() === false
-  // The snapshot must wait for the space. A crash before it is saved loses the sequences, but must not keep the partition from opening.
-  if (lacksRoom) writeState(fs, directory, { producersSince: begin })
+  const isKnownAt = (offset: number): boolean =>
+    since === undefined || since >= offset || loadProducers(fs, directory, offset) !== undefined
+  if (!isKnownAt(begin) && !saveProducersAt(fs, directory, trimmed, begin, since!)) {
+    // Make room with the segments that the sequences do not depend on. If there are none, the others must wait for a free block.
+    const count = trimmed.findLastIndex(isKnownAt)
+    if (count <= 0) return undefined
+    syncUnlessSealed(fs, directory, trimmed[count])
+    removeOldest(fs, directory, trimmed.slice(0, count))
+    return removeTrimmedRest(fs, directory, end, since, 0) ?? trimmed[count]
+  }
   removeOldest(fs, directory, trimmed.slice(0, -1))
   if (next === undefined) {
     // An index without any segment would count as damage.
@@ -64,7 +70,7 @@ export function removeTrimmedRest(
     fs.syncDirectory(directory)
   }
   removeAndFree(fs, directory, last)
-  if (lacksRoom) save?.()
+  if (loadParked(fs, directory) !== undefined) ensureState(fs, directory)
   return begin
 }
 
