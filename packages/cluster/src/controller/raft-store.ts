@@ -8,6 +8,9 @@ import { valuesOf } from '../replication/values.js'
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
 
+/** The reserve grows with the snapshot in steps of this size. */
+const STEP_BYTES = 64 * 1024
+
 export interface RaftStoreOptions {
   machine: Pick<Machine, 'fs' | 'dateMs'>
   directory: string
@@ -32,6 +35,14 @@ export class RaftStore {
   /** Offset of the last write with a snapshot. */
   #snapshotOffset = 0
   #hasFailed = false
+  /** What the owner wants set aside. */
+  #reserveBytes = 0
+  /** The size of the last write with a snapshot. */
+  #snapshotBytes = 0
+  /** Whether a write has found the disk full since the last snapshot. */
+  #isShort = false
+  /** The offset of the snapshot that has started a segment, until the segments before it are removed. */
+  #rolledAt: number | undefined
 
   constructor(options: RaftStoreOptions) {
     const { machine, directory, segmentBytes } = options
@@ -39,14 +50,25 @@ export class RaftStore {
     const fs = new DiskReserve(machine.fs, path.join(directory, RESERVE_FILE))
     this.#options = options
     this.#reserve = fs
+    fs.onFull = () => void (this.#isShort = true)
     const markFile = path.join(path.dirname(directory), '.synced', path.basename(directory))
-    this.#log = new ReplicaLog({ fs, directory, partition: 0, segmentBytes, now, markFile, hasNoNamedProducers: true })
+    this.#log = new ReplicaLog({
+      fs,
+      directory,
+      partition: 0,
+      segmentBytes,
+      restBytes: 0,
+      now,
+      markFile,
+      hasNoNamedProducers: true,
+    })
     this.#log.open()
   }
 
-  /** Sets disk space aside, if there is any, for the writes on a full disk. */
+  /** Sets disk space aside, if there is any, for the writes on a full disk: `bytes` for entries, and room for the next snapshot. */
   fillReserve(bytes: number): void {
-    this.#reserve.fill(bytes)
+    this.#reserveBytes = bytes
+    if (bytes > 0) this.#reserve.fill(bytes + Math.floor(this.#snapshotBytes / STEP_BYTES) * STEP_BYTES)
   }
 
   stored(): StoredRaftState {
@@ -57,7 +79,11 @@ export class RaftStore {
     const log = this.#log
     for (let offset = log.first; offset < log.next; ) {
       const batches = log.read(offset)!
-      for (const value of valuesOf(batches).values) yield packr.unpack(value!) as RaftWrite
+      for (const value of valuesOf(batches).values) {
+        const write = packr.unpack(value!) as RaftWrite
+        if (write.snapshot !== null) this.#snapshotBytes = value!.length
+        yield write
+      }
       offset = batches.next
     }
   }
@@ -74,6 +100,12 @@ export class RaftStore {
       timestampMs: this.#options.machine.dateMs(),
     })
     try {
+      // On a full disk, a snapshot starts a segment, so that the reserve gets back what the writes before it have used.
+      if (write.snapshot !== null && this.#isShort) {
+        this.#isShort = false
+        this.#rolledAt = offset
+        log.roll()
+      }
       log.append(region, length, 1)
     } catch (error) {
       // The peer is about to stop. Until it does, no sync may report this record as written.
@@ -81,7 +113,7 @@ export class RaftStore {
       throw error
     }
     this.#number = write.number
-    if (write.snapshot !== null) this.#snapshotOffset = offset
+    if (write.snapshot !== null) [this.#snapshotOffset, this.#snapshotBytes] = [offset, length]
     this.#sync()
   }
 
@@ -95,6 +127,11 @@ export class RaftStore {
       try {
         if (error !== undefined) throw error
         log.forget(snapshotOffset)
+        if (this.#rolledAt !== undefined && snapshotOffset >= this.#rolledAt) {
+          this.#rolledAt = undefined
+          log.removeTrimmedRest()
+          this.fillReserve(this.#reserveBytes)
+        }
         this.#options.onSynced(number)
         this.#sync()
       } catch (failure) {

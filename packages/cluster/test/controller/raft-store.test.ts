@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RaftStore } from '#cluster/controller/raft-store.js'
 import type { RaftWrite } from '#cluster/raft/raft.js'
+import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { withSyncs } from '../raft/simulation/file-store.js'
 
@@ -29,14 +30,14 @@ interface Opened {
 }
 
 /** With `isLate`, the test decides when syncs complete. */
-function open(disk: SimulatedDisk, isLate = false): Opened {
+function open(disk: SimulatedDisk, isLate = false, segmentBytes = SEGMENT_BYTES): Opened {
   const synced: number[] = []
   const failures: unknown[] = []
   const syncs: (() => void)[] = []
   const store = new RaftStore({
     machine: { fs: isLate ? withSyncs(disk, syncs) : disk, dateMs: Date.now },
     directory: '/raft',
-    segmentBytes: SEGMENT_BYTES,
+    segmentBytes,
     onSynced: (number) => void synced.push(number),
     onFailed: (error) => void failures.push(error),
   })
@@ -58,6 +59,43 @@ describe('RaftStore', () => {
     const { snapshot, entries } = open(disk).store.stored()
     expect(snapshot.index).toBe(1901)
     expect(entries.map(({ index }) => index)).toEqual(Array.from({ length: 99 }, (_, at) => 1902 + at))
+  })
+
+  it('keeps writing on a disk that stays full, because each snapshot gives the reserve its space back', () => {
+    const disk = new SimulatedDisk()
+    const { store, synced, failures } = open(disk, false, 2 ** 24)
+    store.write(writeOf(1, true))
+    store.fillReserve(32 * 1024)
+    // The writes take several times the reserve. After each snapshot, another program takes what the reserve has left free.
+    for (let index = 2; index <= 2000; index++) {
+      if (index % 100 === 2) disk.bytesFree = 0
+      store.write(writeOf(index, index % 100 === 1))
+    }
+    expect([synced.at(-1), failures]).toEqual([2000, []])
+    disk.losePower(() => 0.5)
+    expect(open(disk).store.stored()).toMatchObject({ snapshot: { index: 1901 }, entries: { length: 99 } })
+  })
+
+  it('loses no synced write if the power fails during a snapshot on a full disk', () => {
+    for (let calls = 0, isDone = false; !isDone; calls++) {
+      const disk = new SimulatedDisk()
+      const { store, synced } = open(disk)
+      store.write(writeOf(1, true))
+      store.fillReserve(64 * 1024)
+      disk.bytesFree = 0
+      for (let index = 2; index <= 9; index++) store.write(writeOf(index))
+      disk.callsLeft = calls
+      try {
+        store.write(writeOf(10, true))
+        store.write(writeOf(11))
+      } catch (error) {
+        if (!disk.isDead) throw error
+      }
+      isDone = !disk.isDead
+      disk.losePower(randomOf(calls))
+      const { snapshot, entries } = open(disk).store.stored()
+      expect(snapshot.index + entries.length, `after ${calls} calls`).toBeGreaterThanOrEqual(synced.at(-1)!)
+    }
   })
 
   it('runs one sync at a time, and the next sync covers all writes made in the meantime', () => {
