@@ -1,7 +1,7 @@
 // A consumer that has caught up waits after the last visible record. Offsets without a record may follow, and a trim or retention may
 // remove those too. The consumer has missed nothing in that case, but OFFSET_OUT_OF_RANGE would make it skip to the end.
 //
-// The files show whether records were missed, unless a trim has also removed the newest full segment. The consumer then gets the error.
+// The files show whether records were missed, unless a trim has also removed the newest full segment. Then only the broker's memory does.
 
 import {
   isWalrusError,
@@ -14,13 +14,23 @@ import {
 } from '@walrus-log/core'
 import type { Backend, BackendTopic, PartitionFiles, PartitionOffsets } from '../backend.js'
 import type { ReadPace } from './pacing.js'
-import { type BatchSource, searchBack } from './visible-end.js'
+import { type BatchSource, hiddenFrom, searchBack } from './visible-end.js'
 
 /** Cached per partition, like `knownEnds` in `visible-end.ts`. An entry stays valid after the files are removed. */
 const gapStarts = new WeakMap<TopicConfig, { first: number; start: Promise<number> }[]>()
 
 /** The lowest trimmed offset from which a consumer can skip to the partition's first offset without missing a record. */
-export function trimmedGapStart(
+export async function trimmedGapStart(
+  backend: Backend,
+  topic: BackendTopic,
+  index: number,
+  offsets: PartitionOffsets,
+  pace: ReadPace,
+): Promise<number> {
+  return hiddenFrom(topic, index, await gapStartInFiles(backend, topic, index, offsets, pace))
+}
+
+function gapStartInFiles(
   backend: Backend,
   topic: BackendTopic,
   index: number,

@@ -154,6 +154,21 @@ describe('an embedded partition', () => {
     expect(offsets).toEqual([255, 2000, 255, 1500, -1])
   })
 
+  test('lets a consumer that waits before hidden records continue after a trim has removed their segment', async () => {
+    const directory = temporaryDirectory()
+    const { walrus, trips } = await serve({}, directory)
+    const topic = await walrus.topic('trips', { codec: 'utf8' })
+    await topic.append('x'.repeat(300_000))
+    await topic.producer().append('hidden', { headers: { 'walrus-redriven': { topic: 'trips' } } })
+    expect(await trips.fetch(1)).toEqual([])
+    await topic.trim({ before: 'end' })
+    expect(fs.existsSync(path.join(directory, 'default/trips/0', `${'0'.repeat(20)}.log`))).toBe(false)
+    await topic.append('next')
+    // Another consumer reads the new record first.
+    expect(await trips.fetch(2)).toEqual([[2, 'next']])
+    expect([await trips.fetch(1), await trips.fetch(0)]).toEqual([[[2, 'next']], 'OFFSET_OUT_OF_RANGE'])
+  })
+
   test('wakes a pending fetch on an append or when its topic is deleted, and is empty after the topic is recreated', async () => {
     const directory = temporaryDirectory()
     const { walrus, trips } = await serve({}, directory)
