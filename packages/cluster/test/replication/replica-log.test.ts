@@ -1,5 +1,8 @@
 import { encodeBatch, INDEX_PART_INTERVAL_BYTES } from '@walrus-log/core'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { acceptsFrom } from '#cluster/replication/fencing.js'
+import type { Lease } from '#cluster/replication/lease.js'
+import type { Replicate } from '#cluster/replication/messages.js'
 import { PIECE_BYTES, ReplicaLog } from '#cluster/replication/storage/replica-log.js'
 import { CountingFileSystem } from '../../../core/test/support/counting-file-system.js'
 import { randomOf } from '../../../core/test/support/random.js'
@@ -66,6 +69,25 @@ describe('a replica log', () => {
     expect(readToEnd(log, 0, SMALL_BYTES).slice(100, 103)).toEqual([400, 402, 404])
     for (let offset = 0; offset < log.next; offset += 50) expect(log.read(offset)!.first).toBe(offset)
   })
+})
+
+it('a replica whose records are all removed refuses an earlier leader after a restart, while its metadata is still old', () => {
+  const disk = new SimulatedDisk()
+  const options = { fs: disk, directory: '/trips', partition: 0, segmentBytes: SMALL_BYTES, restBytes: 0, now: () => 1 }
+  const log = new ReplicaLog(options)
+  log.open()
+  const origin = { producerId: 7, producerEpoch: 1, sequenceFirst: 0, timestampMs: 1 }
+  const { region, length } = encodeBatch([{ value: null }, { value: null }], origin)
+  log.append(region, length, 5)
+  log.sync(() => {})
+  log.forget(log.next)
+  log.removeTrimmedRest()
+  disk.losePower(randomOf(1))
+  const again = new ReplicaLog(options)
+  again.open()
+  const accepts = (number: number): boolean =>
+    acceptsFrom(1, { epoch: number, lease: number } as Replicate, { number, holder: 1 } as Lease, again)
+  expect([again.next, accepts(4), accepts(5)]).toEqual([2, false, true])
 })
 
 it('a replica log closes without an error if its disk fails, because other replicas share its thread', () => {
