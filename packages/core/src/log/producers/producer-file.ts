@@ -22,20 +22,7 @@ export function loadProducers(
   fs: FileSystem,
   directory: string,
   offset: number,
-  base?: number,
-): readonly StoredProducer[] | undefined {
-  const last = base ?? basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).findLast((other) => other < offset)
-  const producers = loadFile(fs, directory, offset, last)
-  if (producers !== undefined || offset === 0 || offset === base) return producers
-  const parked = loadParked(fs, directory)
-  return parked?.offsetEnd === offset ? parked.producers : undefined
-}
-
-function loadFile(
-  fs: FileSystem,
-  directory: string,
-  offset: number,
-  base: number | undefined,
+  base = basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX).findLast((other) => other < offset),
 ): readonly StoredProducer[] | undefined {
   if (base === undefined) return undefined
   const name = path.join(directory, producersFileName(base))
@@ -49,6 +36,17 @@ function loadFile(
     if (['SEGMENT_CORRUPT', 'ENOENT'].includes(systemErrorCode(error))) return undefined
     throw error
   }
+}
+
+/** The producers' state at `offset`, if a trim has parked it in the state file. That moves `since` to the same offset. */
+export function parkedProducers(
+  fs: FileSystem,
+  directory: string,
+  offset: number,
+  since: number | undefined,
+): readonly StoredProducer[] | undefined {
+  const parked = offset > 0 && offset === since ? loadParked(fs, directory) : undefined
+  return parked?.offsetEnd === offset ? parked.producers : undefined
 }
 
 function isOfSegment(fs: FileSystem, directory: string, base: number, segmentId: number): boolean {

@@ -23,7 +23,7 @@ import { publishFile } from '../../storage/publish-file.js'
 import { loadParked, parkProducers } from '../state-file.js'
 import { ProducerTable } from './idempotence.js'
 import { isKafkaProducer } from './kafka-producers.js'
-import { ID_LOST, loadProducers } from './producer-file.js'
+import { ID_LOST, loadProducers, parkedProducers } from './producer-file.js'
 
 export interface ProducerRecoveryOptions {
   fs: FileSystem
@@ -61,12 +61,14 @@ export function recoverProducers(options: ProducerRecoveryOptions): RecoveredPro
   const table = new ProducerTable(since !== undefined)
   const sealedCount = openBase === undefined ? bases.length : bases.length - 1
   const beginOf = (index: number): number => bases[index] ?? offsetNext
+  const producersAt = (offset: number): readonly StoredProducer[] | undefined =>
+    loadProducers(fs, directory, offset) ?? parkedProducers(fs, directory, offset, since)
   let index = sealedCount
-  let producers = loadProducers(fs, directory, beginOf(index))
+  let producers = producersAt(beginOf(index))
   if (producers === undefined && since === undefined) return { table, isIncomplete: false }
   while (producers === undefined && index > 0 && beginOf(index) > since!) {
     index--
-    producers = loadProducers(fs, directory, beginOf(index))
+    producers = producersAt(beginOf(index))
   }
   if (producers !== undefined) table.restore(producers)
   // Trimmed records cannot be rescanned, so without a snapshot their producers' state is lost.

@@ -10,7 +10,7 @@ import { walkHeaders } from '../../segment/walk.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { loadState } from '../state-file.js'
 import { ProducerTable } from './idempotence.js'
-import { loadProducers } from './producer-file.js'
+import { loadProducers, parkedProducers } from './producer-file.js'
 import { noteBatch } from './producer-recovery.js'
 
 /**
@@ -21,7 +21,10 @@ export function producersAt(fs: FileSystem, directory: string, offset: number): 
   const { producersSince } = loadState(fs, directory)
   const starts = [...segmentBases(listUnmerged(fs, directory)).filter((base) => base < offset), offset]
   for (let from = starts.length - 1; from >= 0; from--) {
-    const known = loadProducers(fs, directory, starts[from]) ?? (starts[from] <= producersSince ? [] : undefined)
+    const known =
+      loadProducers(fs, directory, starts[from]) ??
+      parkedProducers(fs, directory, starts[from], producersSince) ??
+      (starts[from] <= producersSince ? [] : undefined)
     if (known === undefined) continue
     const table = new ProducerTable()
     table.restore(known)

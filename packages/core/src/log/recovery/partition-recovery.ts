@@ -34,7 +34,7 @@ import {
 import { damagedObject } from '../../segment/stub-file.js'
 import { RESERVE_FILE } from '../../storage/disk-reserve.js'
 import { removeIfExists } from '../../storage/publish-file.js'
-import { loadProducers } from '../producers/producer-file.js'
+import { loadProducers, parkedProducers } from '../producers/producer-file.js'
 import { STATE_FILE, writeState } from '../state-file.js'
 import { settleTicket } from '../wal/wal-replay.js'
 import { decideHeaderless, withoutHeader } from './lost-header.js'
@@ -395,8 +395,10 @@ function requireStubIntact({ file, name }: RecoveringSegment, scan: ScanResult, 
  * Whether the segment has a producer snapshot. If so, it was full, and its seal was interrupted or its index lost. It must be
  * sealed again, because further writes would invalidate the snapshot.
  */
-function hasProducers({ options: { fs, directory }, base, result: { offsetNext } }: RecoveringSegment): boolean {
-  return loadProducers(fs, directory, offsetNext, base) !== undefined
+function hasProducers({ options: { fs, directory }, base, result }: RecoveringSegment): boolean {
+  const { offsetNext, producersSince } = result
+  if (loadProducers(fs, directory, offsetNext, base) !== undefined) return true
+  return offsetNext > base && parkedProducers(fs, directory, offsetNext, producersSince) !== undefined
 }
 
 /** Rewrites the header and all bytes that are not known to be synced. See `rewrite`. */
