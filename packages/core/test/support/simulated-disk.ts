@@ -77,6 +77,8 @@ export class SimulatedDisk implements FileSystem {
   readonly #parts = new Map<string, string[]>()
   #root = new SimulatedDirectory()
   #incarnation = 0
+  /** The incarnation in which each file was removed. A power failure may bring it back. */
+  readonly #removedIn = new WeakMap<SimulatedFile, number>()
   #isCalm = false
 
   /** `random` decides when the faults in `rates` occur. */
@@ -222,7 +224,9 @@ export class SimulatedDisk implements FileSystem {
       sync: () => {
         if (step('sync', 'sync') === undefined && (this.#isCalm || !node.isFailureUnseen)) {
           node.isFailureUnseen = false
-          return node.sync()
+          node.sync()
+          if (this.#removedIn.get(node) === incarnation) throw systemError('ENOENT', `${file} was removed`)
+          return
         }
         this.#drop(file, node, false)
         // Some file systems allocate space only at write-back.
@@ -302,7 +306,9 @@ export class SimulatedDisk implements FileSystem {
     const entry = directory.entries.get(path.basename(file))
     if (entry === undefined) throw systemError('ENOENT', file)
     directory.remove(path.basename(file))
-    if (entry instanceof SimulatedFile) this.bytesFree += entry.bytesTaken
+    if (!(entry instanceof SimulatedFile)) return
+    this.bytesFree += entry.bytesTaken
+    this.#removedIn.set(entry, this.#incarnation)
   }
 
   /** Makes one call per file and directory, so a crash can interrupt it anywhere. */

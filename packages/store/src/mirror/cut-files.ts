@@ -66,6 +66,11 @@ export class CutFiles {
     const file = pinned ?? this.#open(seen)
     try {
       return action(file)
+    } catch (error) {
+      // A trim empties the newest segment after removing it, even if it is pinned.
+      throw systemErrorCode(error) === 'SEGMENT_CORRUPT' && !this.#fs.exists(seen.path)
+        ? outdatedError(seen.path)
+        : error
     } finally {
       if (pinned === undefined) file.close()
     }

@@ -274,6 +274,34 @@ describe('damage on the disk', () => {
     expect((await new MirroredHost(world).start('third')).openingEvents).toEqual([{ type: 'store-takeover' }])
   })
 
+  test('is not reported for a segment that a trim empties while a cut holds it open', async () => {
+    for (let opens = 1, isTrimmed = true; isTrimmed; opens++) {
+      const { world, host } = await started()
+      const [events, others] = host.log.topic('events', { partitions: 2 })
+      await host.stored()
+      appendEach(events, numbers(0, 5))
+      appendEach(others, ['other'])
+      events.trim(5)
+      events.log.rollIfTrimmed(0)
+      events.seal()
+      events.acknowledge()
+      let left = opens
+      // The mirror hears of the removal only later.
+      once(
+        host,
+        (call) => call === 'open' && --left === 0,
+        () => events.log.removeTrimmedRest(0),
+      )
+      await host.stored()
+      isTrimmed = left === 0
+      events.trim(5)
+      appendEach(events, ['next'])
+      await host.stored()
+      expect(host.events).toEqual([])
+      expect(valuesOf(await world.restore(), 'events').at(-1)).toBe('next')
+    }
+  })
+
   test('does not cause repeated uploads, and stops being an error once the damaged segment is trimmed', async () => {
     const { world, host } = await started()
     const [events] = host.log.topic('events', { segmentEntries: 1 })
