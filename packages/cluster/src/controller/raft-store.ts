@@ -50,7 +50,9 @@ export class RaftStore {
     const fs = new DiskReserve(machine.fs, path.join(directory, RESERVE_FILE))
     this.#options = options
     this.#reserve = fs
-    fs.onFull = () => void (this.#isShort = true)
+    fs.onFull = () => {
+      this.#isShort = true
+    }
     const markFile = path.join(path.dirname(directory), '.synced', path.basename(directory))
     this.#log = new ReplicaLog({
       fs,

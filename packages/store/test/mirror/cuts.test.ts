@@ -298,7 +298,7 @@ describe('damage on the disk', () => {
       appendEach(events, ['next'])
       await host.stored()
       expect(host.events).toEqual([])
-      expect(valuesOf(await world.restore(), 'events').at(-1)).toBe('next')
+      expect(valuesOf(await world.restore(), 'events')?.at(-1)).toBe('next')
     }
   })
 
