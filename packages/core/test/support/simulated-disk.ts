@@ -77,7 +77,7 @@ export class SimulatedDisk implements FileSystem {
   readonly #parts = new Map<string, string[]>()
   #root = new SimulatedDirectory()
   #incarnation = 0
-  /** The incarnation in which each file was removed. A power failure may bring it back. */
+  /** The incarnation in which each file was removed. A power failure may bring it back, or leave it with two names. */
   readonly #removedIn = new WeakMap<SimulatedFile, number>()
   #isCalm = false
 
@@ -225,7 +225,8 @@ export class SimulatedDisk implements FileSystem {
         if (step('sync', 'sync') === undefined && (this.#isCalm || !node.isFailureUnseen)) {
           node.isFailureUnseen = false
           node.sync()
-          if (this.#removedIn.get(node) === incarnation) throw systemError('ENOENT', `${file} was removed`)
+          const isGone = this.#removedIn.get(node) === incarnation && this.#entry(file) !== node
+          if (isGone) throw systemError('ENOENT', `${file} was removed`)
           return
         }
         this.#drop(file, node, false)
