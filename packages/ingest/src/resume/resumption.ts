@@ -1,5 +1,4 @@
-import { isDeepStrictEqual } from 'node:util'
-import { isWalrusError, maxOf } from '@walrus-log/core'
+import { isDeepEqual, isWalrusError, maxOf } from '@walrus-log/core'
 import type { OpenInput } from '../feed/feeder.js'
 import { CHUNK_BYTES } from '../feed/sink.js'
 import { isSameLog } from '../rotation.js'
@@ -258,7 +257,7 @@ async function takeRejected(
   reading: SplitSettings,
 ): Promise<SourceFile | undefined> {
   for (const entry of entries) {
-    const isSame = (entry.inode === file.inode || isSameLog(entry, file)) && isDeepStrictEqual(entry.reading, reading)
+    const isSame = (entry.inode === file.inode || isSameLog(entry, file)) && isDeepEqual(entry.reading, reading)
     if (!isSame || !(await file.continues(entry))) continue
     entries.delete(entry)
     return entry
