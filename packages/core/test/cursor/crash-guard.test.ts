@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { HOLD_MS_MAX } from '#core/cursor/crash-guard.js'
+import { HOLD_MS_MAX, TURN_MS_MAX } from '#core/cursor/crash-guard.js'
 import { decodeCursor, encodeCursor } from '#core/cursor/cursor.js'
 import {
   type Cursor,
@@ -271,6 +271,43 @@ describe('healthy records', () => {
     expect([owners.start(), owners.start(), owners.deliveries.wakeMs]).toMatchObject([[{ offset: 1 }], [], HOLD_MS_MAX])
     owners.nowMs++
     expect(owners.start().map(({ offset }) => offset)).toEqual([2, 3, 4, 5, 6, 7, 8])
+  })
+
+  /** An owner of records whose first `codes.length` are suspects. */
+  function ownersOf(records: number, codes: number[], rules: Partial<DeliveryRules>): Owners {
+    const owners = new Owners(records, rules)
+    const suspects = codes.flatMap((code, offset) => [offset, code])
+    const marks = { end: codes.length, open: [0, codes.length], retries: [], failed: 0, dead: 0, suspects }
+    owners.cursor = { offset: 0, marks }
+    owners.restart()
+    return owners
+  }
+
+  /** Starts calls that never end, and wakes only when asked to. Returns when each record has started. */
+  function startsOf(owners: Owners): number[] {
+    const startsMs: number[] = []
+    for (; Number.isFinite(owners.nowMs); owners.nowMs = owners.deliveries.wakeMs)
+      for (let calls = owners.start(); calls.length > 0; calls = owners.start())
+        for (const { offset } of calls) startsMs[offset] = owners.nowMs
+    return startsMs
+  }
+
+  it('wait for at most 30 s for each tenth of the suspects, if those run for hours', () => {
+    const owners = ownersOf(40, Array(40).fill(WITH_OTHERS), { parallel: 40 })
+    expect(startsOf(owners)).toEqual(Array.from({ length: 40 }, (_none, offset) => (offset >> 2) * HOLD_MS_MAX))
+  })
+
+  it('wait, as prime suspects, for a bounded turn of a suspect that runs for hours, which is then not blamed', () => {
+    expect(startsOf(ownersOf(2, [ALONE, WITH_OTHERS], {}))).toEqual([HOLD_MS_MAX, 0])
+    const owners = ownersOf(2, [ALONE, ALONE], {})
+    expect(startsOf(owners)).toEqual([TURN_MS_MAX + HOLD_MS_MAX, 0])
+    expect(owners.cursor.marks?.suspects).toEqual([0, SUSPICION_CODES[RAN_ALONE + 1], 1, ALONE])
+  })
+
+  it("are marked no more than a crash can repeat, even if the previous owner's groups were larger", () => {
+    const owners = ownersOf(40, Array(40).fill(WITH_OTHERS), { parallel: 1 })
+    owners.start()
+    expect(owners.cursor.marks?.suspects).toEqual([0, WITH_OTHERS])
   })
 
   it('run alone after two kills only if they were running at the second', () => {
