@@ -44,6 +44,10 @@ export class ReadBudget {
     return all < this.#bytesMax && partitionBytes < this.partitionBytes
   }
 
+  isShort(bytes: number): boolean {
+    return 2 * (bytes + this.#otherBytes) >= this.#bytesMax
+  }
+
   /** Call when the consumer's usage has changed. */
   update(bytes: number, partitions: number): void {
     if (Math.abs(bytes - this.#own.bytes) >= STEP_BYTES || partitions !== this.#own.partitions)
@@ -52,7 +56,7 @@ export class ReadBudget {
 
   /** Like `update`, but while memory is short, also learns whether the others have freed some. */
   refresh(bytes: number, partitions: number): void {
-    if (2 * (bytes + this.#otherBytes) >= this.#bytesMax) this.#share(bytes, partitions)
+    if (this.isShort(bytes)) this.#share(bytes, partitions)
     else this.update(bytes, partitions)
   }
 

@@ -51,3 +51,17 @@ it('a stuck consumer leaves another its share, and the rest once it continues', 
   stuck.shareUsage()
   expect(total(fill(other, 10_000)) * 10_400).toBeGreaterThan(BYTES_MAX / 2)
 })
+
+it('a consumer that waits for memory and for a late retry asks to be woken, and then reads on', () => {
+  const start = consumers()
+  const stuck = start(1)
+  fill(stuck, BYTES_MAX)
+  const other = start(1)
+  expect(fill(other, 10_000)).toEqual([1])
+  other.failed(other.start()!, 3_600_000)
+  stuck.handled(stuck.start()!)
+  stuck.shareUsage()
+  expect(other.wakeMs).toBe(1000)
+  other.wake(1000)
+  expect([fill(other, 10_000)[0] > 1000, other.wakeMs > 1000]).toEqual([true, true])
+})
