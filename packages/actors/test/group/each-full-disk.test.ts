@@ -47,3 +47,23 @@ test('a dead letter waits for room without another call, while other records con
   const [{ headers }] = await readAll(dead)
   expect(headers!['walrus-dead-letter'] as DeadLetter).toMatchObject({ attempts: 1, error: 'Error: bad' })
 })
+
+test('a record that is postponed for room is in flight, and can be retried or given up', () =>
+  withTestKit(async (kit) => {
+    collectWarnings()
+    const topic = await kit.walrus.topic<string>('t', { codec: 'utf8' })
+    await topic.append('huge')
+    let calls = 0
+    const handle = (): never => {
+      throw new WalrusError('DISK_FULL', `full at call ${++calls}`)
+    }
+    const run = topic.consumer('g', { follow: false }).each(handle, { deadLetters: 'dead' })
+    await kit.advance(100)
+    const error = expect.stringContaining('full at call 1')
+    expect(await topic.inFlight('g')).toMatchObject([{ offset: 0, state: 'retrying', attempt: 0, error }])
+    expect(await topic.retryNow('g', { partition: 0, offset: 0 })).toBe(true)
+    await kit.advance(100)
+    expect(await topic.failNow('g', { partition: 0, offset: 0 })).toBe(true)
+    await kit.until(run)
+    expect([calls, await readAll(await kit.walrus.topic('dead'))]).toMatchObject([2, [{ value: 'huge' }]])
+  }))

@@ -46,7 +46,7 @@ export interface AskedQuestion {
   question: Question
 }
 
-/** A record that is running, or that has failed and waits for its next attempt. */
+/** A record that is running, or that has failed or was postponed, and waits for its next attempt. */
 export interface InFlightAttempt {
   /** The record's partition. */
   partition: number
@@ -58,7 +58,7 @@ export interface InFlightAttempt {
   key: Uint8Array | null
   /** Whether a call is running, or the record waits for its next attempt. */
   state: 'running' | 'retrying'
-  /** The number of the attempt that is running, or that has failed last. */
+  /** The number of the attempt that is running, or that has failed last. It is 0 if the record was only postponed for room. */
   attempt: number
   /** When that attempt started, in milliseconds since 1970. Null if an earlier consumer made it. */
   startedAt: number | null

@@ -12,11 +12,11 @@ export function keyOfListed({ key }: LogRecord): Uint8Array | null {
   return key === null ? null : Buffer.from(key.subarray(0, IN_FLIGHT_KEY_BYTES_MAX))
 }
 
-/** A consumer's oldest running and retrying records. */
+/** A consumer's oldest running, retrying and postponed records. */
 export function listInFlight(deliveries: RetryScheduler<LogRecord>, limit: number): InFlightAttempt[] {
   let listed: InFlightAttempt[] = []
   for (const open of deliveries.partitions) {
-    const own = [...open.loadedRecords()].filter(({ note, tries }) => note instanceof HandlerCall || tries > 0)
+    const own = [...open.loadedRecords()].filter(({ note, isDelayed }) => note instanceof HandlerCall || isDelayed)
     listed = listed
       .concat(
         own
