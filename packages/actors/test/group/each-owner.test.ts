@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { defineActor, withTestKit } from '#actors/index.js'
-import { readAll } from '../log/fixture.js'
-import { collectWarnings, numbers } from '../transaction/support.js'
+import { readAll, temporaryDirectory } from '../log/fixture.js'
+import { collectWarnings, fill, inject, numbers, openShop, untilHit } from '../transaction/support.js'
 
 describe.each(['each', 'transform'] as const)('in an actor, %s', (method) => {
   test.each([
@@ -109,3 +109,22 @@ test('a consumer that onStop runs makes dead letters as usual', () =>
     expect(await kit.until(walrus.stop(await walrus.spawn(flusher)))).toEqual({ reason: 'stopped' })
     expect(await readAll(dead)).toMatchObject([{ value: 1 }])
   }))
+
+test('a following `each` ends with its actor without an error, even if its last commit fails', async () => {
+  collectWarnings()
+  const directory = temporaryDirectory()
+  const { walrus, orders } = await openShop(directory)
+  await fill(walrus, 'orders', 1, 2)
+  let run: Promise<void> | undefined
+  const handle = (): void => inject(directory, { topic: '__cursors', call: 'write', action: 'ENOSPC' })
+  const stage = defineActor((context) => ({
+    async onStart() {
+      run = (await context.walrus.topic('orders')).consumer('g').each(handle)
+    },
+  }))
+  const ref = await walrus.spawn(stage)
+  await untilHit(directory)
+  await Promise.all([walrus.stop(ref), run])
+  inject(directory)
+  expect(await orders.describeGroup('g')).toMatchObject({ lag: 1, members: [] })
+})
