@@ -275,7 +275,7 @@ describe('healthy records', () => {
 
   /** An owner of records whose first `codes.length` are suspects. */
   function ownersOf(records: number, codes: number[], rules: Partial<DeliveryRules>): Owners {
-    const owners = new Owners(records, rules)
+    const owners = new Owners(records, rules, (offset) => `${offset % codes.length}`)
     const suspects = codes.flatMap((code, offset) => [offset, code])
     const marks = { end: codes.length, open: [0, codes.length], retries: [], failed: 0, dead: 0, suspects }
     owners.cursor = { offset: 0, marks }
@@ -298,8 +298,10 @@ describe('healthy records', () => {
   })
 
   it('wait, as prime suspects, for a bounded turn of a suspect that runs for hours, which is then not blamed', () => {
-    expect(startsOf(ownersOf(2, [ALONE, WITH_OTHERS], {}))).toEqual([HOLD_MS_MAX, 0])
-    const owners = ownersOf(2, [ALONE, ALONE], {})
+    expect(startsOf(ownersOf(4, [ALONE, WITH_OTHERS], { order: 'key' }))).toEqual([HOLD_MS_MAX, 0])
+    // No record is behind this one.
+    expect(startsOf(ownersOf(2, [ALONE, ALONE], { order: 'key' }))).toEqual([undefined, 0])
+    const owners = ownersOf(4, [ALONE, ALONE], { order: 'key' })
     expect(startsOf(owners)).toEqual([TURN_MS_MAX + HOLD_MS_MAX, 0])
     expect(owners.cursor.marks?.suspects).toEqual([0, SUSPICION_CODES[RAN_ALONE + 1], 1, ALONE])
   })
