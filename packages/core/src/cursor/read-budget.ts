@@ -27,6 +27,10 @@ const STEP_BYTES = 128 * 1024
 export class ReadBudget {
   /** See the table. */
   partitionBytes = 0
+  /** While the consumer holds less, every partition has room. These two fields save the calls for most records. */
+  shortBytes: number
+  /** While its usage rises and stays below this, `update` does nothing. */
+  stepBytes = STEP_BYTES
   readonly #buffers: ProcessBuffers
   readonly #bytesMax: number
   readonly #own: ReadUsage = { bytes: 0, partitions: 0 }
@@ -35,17 +39,13 @@ export class ReadBudget {
   constructor(buffers: ProcessBuffers) {
     this.#buffers = buffers
     this.#bytesMax = buffers.bytesMax
+    this.shortBytes = buffers.bytesMax / 2
   }
 
   /** `bytes` are the consumer's, and `partitionBytes` those of the partition that would read. */
   hasRoom(bytes: number, partitionBytes: number): boolean {
-    const all = bytes + this.#otherBytes
-    if (2 * all < this.#bytesMax || partitionBytes === 0) return true
-    return all < this.#bytesMax && partitionBytes < this.partitionBytes
-  }
-
-  isShort(bytes: number): boolean {
-    return 2 * (bytes + this.#otherBytes) >= this.#bytesMax
+    if (bytes < this.shortBytes || partitionBytes === 0) return true
+    return bytes + this.#otherBytes < this.#bytesMax && partitionBytes < this.partitionBytes
   }
 
   /** Call when the consumer's usage has changed. */
@@ -56,7 +56,7 @@ export class ReadBudget {
 
   /** Like `update`, but while memory is short, also learns whether the others have freed some. */
   refresh(bytes: number, partitions: number): void {
-    if (this.isShort(bytes)) this.#share(bytes, partitions)
+    if (bytes >= this.shortBytes) this.#share(bytes, partitions)
     else this.update(bytes, partitions)
   }
 
@@ -65,6 +65,8 @@ export class ReadBudget {
     this.#own.partitions = partitions
     const all = this.#buffers.share(this.#own)
     this.#otherBytes = all.bytes - bytes
+    this.shortBytes = this.#bytesMax / 2 - this.#otherBytes
+    this.stepBytes = bytes + STEP_BYTES
     this.partitionBytes = this.#bytesMax / 4 / Math.max(all.partitions, 1)
   }
 }
