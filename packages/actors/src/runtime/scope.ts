@@ -12,6 +12,11 @@ export class Scope {
   failure: Error | undefined
   readonly #owned = new Set<() => unknown>()
 
+  /** Whether a handler may have failed because the actor has begun to stop or restart. The actor's context sets this, and the next. */
+  isCausedByEnd: (error: unknown) => boolean = () => false
+  /** Returns a test of whether any of this thread's asks that are now in the actor's mailbox still awaits its answer. */
+  watchQueuedAsks: () => () => boolean = () => () => false
+
   requireOpen(): void {
     if (this.reason !== undefined) throw this.reason
   }
