@@ -56,8 +56,12 @@ jobs.work(
   },
   { parallel: 4, deadLetters: 'dead' },
 )
+let calls = 0
 const consumed = Promise.all([
-  input.consumer('each', { follow: false }).each(() => output.append(VALUE)),
+  input.consumer('each', { follow: false }).each(() => {
+    calls++
+    return output.append(VALUE)
+  }),
   input.consumer('transform', { follow: false }).transform((_, transaction) => void transaction.append(output, VALUE)),
 ])
 
@@ -67,6 +71,9 @@ if (kind === 'node') {
   await jobs.retry('append', { delayed: true })
   await untilPostponed(jobs, 4)
   assert.equal(started.length, 4)
+  for (let tries = 0; tries < 3; await setTimeout(50))
+    if (await input.retryNow('each', { partition: 0, offset: 0 })) tries++
+  assert.equal(calls, 1)
 }
 
 fs.rmSync(other)

@@ -150,7 +150,9 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
         (id !== undefined) ===
         Boolean(options.all || (options.group ?? options.error ?? options.tenant) !== undefined)
       )
-        retry.error('error: name one job by its id, or choose failed jobs with --all, --group, --error or --tenant')
+        retry.error(
+          `error: name one job by its id, or choose ${options.delayed ? 'delayed jobs with --all' : 'failed jobs with --all, --group'}, --error or --tenant`,
+        )
       if (id === undefined) return retryMany(queue, options, opening)
       if (options.delayed) return runNow(options, queue, id)
       const json = { queue, id, ...(await perform('retryJob', { queue, id }, options, opening)) }

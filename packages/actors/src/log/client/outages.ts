@@ -46,3 +46,16 @@ export function unlessAbortedInOutage<Result>(
 ): Promise<Result> {
   return mayWaitLong ? unlessAborted(signal, work) : work
 }
+
+/**
+ * Ask this before a write is repeated for lack of room. In a cluster, a write that has timed out may yet be stored, and so may each repeat of it.
+ * Never rejects.
+ */
+export async function areNodesFull(client: LogClient): Promise<boolean> {
+  try {
+    return client.isInCluster && (await client.forwardedControl.areNodesFull())
+  } catch {
+    // The log has closed.
+    return false
+  }
+}

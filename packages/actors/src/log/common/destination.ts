@@ -285,6 +285,8 @@ export interface ClusterCalls {
     /** The first argument of the module's default export. */
     data: unknown
   }>
+  /** @internal See `ForwardedCalls`. */
+  readonly areNodesFull?: boolean
   /** The nodes and replicas. */
   clusterState?(): Promise<SentClusterState>
   /** Lets the producer with this epoch write to more partitions. Rejects with `PRODUCER_FENCED` if any of them has seen a newer epoch. */

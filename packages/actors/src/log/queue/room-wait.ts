@@ -1,6 +1,7 @@
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { performance } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
+import { areNodesFull } from '../client/outages.js'
 import type { SentStatus } from '../common/queue.js'
 import type { QueueClient } from './queue-client.js'
 
@@ -88,13 +89,7 @@ export class RoomWait {
   /** Like `hasWaitedSince`, but also asks the service, because the call may have waited for another thread or process. Never rejects. */
   async wasFullSince(startedMs: number): Promise<boolean> {
     if (this.hasWaitedSince(startedMs)) return true
-    const status = await this.#status()
-    return status?.isDiskFull === true || status?.areNodesFull === true
-  }
-
-  /** Never rejects. */
-  async areNodesFull(): Promise<boolean> {
-    return (await this.#status())?.areNodesFull === true
+    return (await this.#status())?.isDiskFull === true || areNodesFull(this.#service.client)
   }
 
   #status(): Promise<SentStatus | undefined> {

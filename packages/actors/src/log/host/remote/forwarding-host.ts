@@ -398,6 +398,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
   groupCursors = (topic: string, createdMs: number) => this.groups.groupCursors(topic, createdMs)
   changeGroup = (change: GroupChange) => this.groups.changeGroup(change)
   clusterState = () => this.#calls.clusterState()
+  areNodesFull = () => this.#calls.areNodesFull()
   askMembers = (request: GroupQuestion) => this.groups.askMembers(request)
   answerQuestion = (answer: MemberAnswer) => this.groups.answerQuestion(answer)
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
