@@ -85,7 +85,9 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
   /** The id is the same in every round, so each removal must free it. @param {string} id */
   async function remove(id) {
     await add(id, { kind: 'plain', value: 'removed' }, { at: FAR_AT })
-    assert.equal(await work.remove(id), true, id)
+    assert.equal((await work.get(id))?.state, 'delayed', id)
+    // In a failover, the call may be repeated, and then resolves to false.
+    await work.remove(id)
     assert.equal(await work.get(id), undefined, id)
   }
 
