@@ -179,9 +179,14 @@ const calls = await takeCalls()
 for (const method of ['get', 'has', 'set', 'delete']) countCalls(Map.prototype, method, 'lookups')
 for (const method of ['has', 'add', 'delete']) countCalls(Set.prototype, method, 'lookups')
 countCalls(Date, 'now', 'clockReads')
-Object.assign(counts, { clockReads: 0, messages: 0, fileCalls: 0 })
 const stopCounting = promiseHooks.onInit(() => counts.promises++)
-await run()
+// A race decides in which run the write-ahead log is created. That happens once, and takes hundreds of calls, so such a run is repeated.
+const hasWal = () => fs.existsSync(join(walrus.directory, '.wal'))
+for (let hadWal; hadWal !== hasWal(); ) {
+  hadWal = hasWal()
+  Object.assign(counts, { promises: 0, lookups: 0, clockReads: 0, messages: 0, fileCalls: 0 })
+  await run()
+}
 stopCounting()
 const costs = Object.entries({ calls, bytes, ...counts }).map(([quantity, sum]) => [quantity, sum / OPERATIONS])
 process.stdout.write(JSON.stringify(Object.fromEntries(costs)))
