@@ -362,7 +362,7 @@ test.for(Object.values(CODECS))(
   async (codec) => {
     const result = codec.name === 'bytes' ? Buffer.from('ok') : 'ok'
     const [onOutcome, watch] = [vi.fn(), { begin: () => 0, look: () => 0, end: () => 0 }]
-    const room = { takeFailure: () => undefined }
+    const room = { take: () => undefined }
     const host = { codec, options: {}, watch, room, handle: () => result, onOutcome } as unknown as RunHost
     await new JobRun(host, [0, 0, 0, ['id', 0, null, null], 0], 1).call()
     const [, kind, , note] = onOutcome.mock.calls[0]
