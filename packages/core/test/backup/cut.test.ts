@@ -43,12 +43,12 @@ function service() {
     return { log, append }
   }
   const [events, states, receipts] = ['events', 'states', 'receipts'].map(topic)
-  function work(steps: number): void {
+  function work(steps: number, offsetFirst?: number): void {
     for (let step = 0; step < steps; step++) {
       const n = events.log.offsetNext
       for (const { append } of [events, states, receipts]) append(n)
     }
-    writeState(disk, events.log.directory, { offsetFirst: events.log.offsetNext - 1 })
+    writeState(disk, events.log.directory, { offsetFirst: offsetFirst ?? events.log.offsetNext - 1 })
     removeTrimmed(disk, events.log.directory, events.log.openBaseOffset)
     compact(states.log.directory, states.log)
   }
@@ -123,11 +123,11 @@ test('a backup pins fewer files if the process has few descriptors left, and is 
 
 test('a backup takes another cut if a trim removes the next segment to copy again and again', () => {
   const { directory, target, work, close } = service()
-  work(5)
+  work(120, 0)
   let trims = 0
   const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
     makeDirectory(folder: string) {
-      if (folder.endsWith(path.join('events', '0', '.copying')) && trims++ < 40) work(4)
+      if (folder.endsWith(path.join('events', '0', '.copying')) && trims++ < 40) work(0, 2 * trims)
       disk.makeDirectory(folder)
     },
   })
