@@ -1,9 +1,8 @@
 // A consumer that has caught up waits after the last visible record. Offsets without a record may follow, and a trim or retention may
 // remove those too. The consumer has missed nothing in that case, but OFFSET_OUT_OF_RANGE would make it skip to the end.
-//
-// The files show whether records were missed, unless a trim has also removed the newest full segment. Then only the broker's memory does.
 
 import {
+  hiddenTails,
   isWalrusError,
   READ_CHUNK_BYTES,
   Region,
@@ -14,23 +13,13 @@ import {
 } from '@walrus-log/core'
 import type { Backend, BackendTopic, PartitionFiles, PartitionOffsets } from '../backend.js'
 import type { ReadPace } from './pacing.js'
-import { type BatchSource, hiddenFrom, searchBack } from './visible-end.js'
+import { type BatchSource, searchBack } from './visible-end.js'
 
 /** Cached per partition, like `knownEnds` in `visible-end.ts`. An entry stays valid after the files are removed. */
 const gapStarts = new WeakMap<TopicConfig, { first: number; start: Promise<number> }[]>()
 
 /** The lowest trimmed offset from which a consumer can skip to the partition's first offset without missing a record. */
-export async function trimmedGapStart(
-  backend: Backend,
-  topic: BackendTopic,
-  index: number,
-  offsets: PartitionOffsets,
-  pace: ReadPace,
-): Promise<number> {
-  return hiddenFrom(topic, index, await gapStartInFiles(backend, topic, index, offsets, pace))
-}
-
-function gapStartInFiles(
+export function trimmedGapStart(
   backend: Backend,
   topic: BackendTopic,
   index: number,
@@ -59,9 +48,11 @@ async function search(
   { first, end }: PartitionOffsets,
   pace: ReadPace,
 ): Promise<number> {
-  const [oldest = end, second = end] = segmentBases(fs.list(directory))
+  const names = fs.list(directory)
+  const [oldest = end, second = end] = segmentBases(names)
   const empty = emptyOffsets?.(oldest)
   let start = Math.min(oldest, first)
+  for (const tail of hiddenTails(names)) if (tail.end === oldest) start = Math.min(start, tail.start)
   while (empty?.has(start - 1)) start--
   if (oldest > first) return start
   const reader = new SegmentReader(fs, directory)

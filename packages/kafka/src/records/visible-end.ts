@@ -31,9 +31,6 @@ interface Known {
 /** Cached per partition. Altering or deleting a topic replaces its config object, which invalidates its entries. */
 const knownEnds = new WeakMap<TopicConfig, Known[]>()
 
-/** Per partition, the last `Known` that spans any offsets. It outlasts later records, and the trim of its own. */
-const hiddenEnds = new WeakMap<TopicConfig, Known[]>()
-
 /** The backward search doubles its step each time, up to this many offsets. */
 const STEP_MAX = 4096
 const SEARCH_READ_BYTES = 64 * 1024
@@ -43,20 +40,6 @@ export function noteVisibleEnd(topic: BackendTopic, index: number, known: Known)
   const ends = knownEnds.get(topic.config) ?? []
   knownEnds.set(topic.config, ends)
   if (ends[index]?.leaderEpoch !== known.leaderEpoch || ends[index].end <= known.end) ends[index] = known
-  if (known.visibleEnd >= known.end) return
-  const hidden = hiddenEnds.get(topic.config) ?? []
-  hiddenEnds.set(topic.config, hidden)
-  const last: Known | undefined = hidden[index]
-  if (last?.leaderEpoch === known.leaderEpoch && last.end > known.end) return
-  const visibleEnd =
-    last?.leaderEpoch === known.leaderEpoch ? hiddenFrom(topic, index, known.visibleEnd) : known.visibleEnd
-  hidden[index] = { ...known, visibleEnd }
-}
-
-/** The lowest offset from which this broker knows that no record up to `offset` is visible, even if they have been trimmed since. */
-export function hiddenFrom(topic: BackendTopic, index: number, offset: number): number {
-  const known = hiddenEnds.get(topic.config)?.[index]
-  return known !== undefined && offset <= known.end ? Math.min(known.visibleEnd, offset) : offset
 }
 
 /** Call this when compaction has removed the last record. */

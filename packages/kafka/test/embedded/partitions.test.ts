@@ -154,9 +154,9 @@ describe('an embedded partition', () => {
     expect(offsets).toEqual([255, 2000, 255, 1500, -1])
   })
 
-  test('lets a consumer that waits before hidden records continue after a trim has removed their segment', async () => {
+  test('lets a consumer that waits before hidden records continue after a trim has removed their segment, also after a restart', async () => {
     const directory = temporaryDirectory()
-    const { walrus, trips } = await serve({}, directory)
+    const { walrus, kafka, trips } = await serve({}, directory)
     const topic = await walrus.topic('trips', { codec: 'utf8' })
     await topic.append('x'.repeat(300_000))
     await topic.producer().append('hidden', { headers: { 'walrus-redriven': { topic: 'trips' } } })
@@ -167,6 +167,19 @@ describe('an embedded partition', () => {
     // Another consumer reads the new record first.
     expect(await trips.fetch(2)).toEqual([[2, 'next']])
     expect([await trips.fetch(1), await trips.fetch(0)]).toEqual([[[2, 'next']], 'OFFSET_OUT_OF_RANGE'])
+
+    await kafka.close()
+    await walrus.close()
+    const again = await serve({}, directory)
+    expect([await again.trips.fetch(1), await again.trips.fetch(0)]).toEqual([[[2, 'next']], 'OFFSET_OUT_OF_RANGE'])
+
+    const reopened = await again.walrus.topic('trips')
+    await reopened.append('x'.repeat(300_000))
+    await reopened.trim({ before: 'end' })
+    expect(fs.readdirSync(path.join(directory, 'default/trips/0')).filter((name) => name.endsWith('.hidden'))).toEqual(
+      [],
+    )
+    expect(await again.trips.fetch(3)).toBe('OFFSET_OUT_OF_RANGE')
   })
 
   test('wakes a pending fetch on an append or when its topic is deleted, and is empty after the topic is recreated', async () => {

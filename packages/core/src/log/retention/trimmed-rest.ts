@@ -15,6 +15,7 @@ import { fileBytes, removeIfExists } from '../../storage/publish-file.js'
 import { loadProducers } from '../producers/producer-file.js'
 import { saveProducersAt } from '../producers/producer-recovery.js'
 import { ensureState, loadParked, loadState } from '../state-file.js'
+import { hiddenTailStart, noteHiddenTail } from './hidden-tail.js'
 import { type OpenPlace, removeOldest } from './trim.js'
 
 /** Returns the base offsets of the segments whose records are all trimmed, if they take more than `restBytes`. The log ends at `end`. */
@@ -52,6 +53,8 @@ export function removeTrimmedRest(
   if (last === undefined || begin > end.offset) return undefined
   // A power failure may leave either of these as the first segment, so both must be intact.
   for (const base of next === undefined ? [last] : [last, next]) syncUnlessSealed(fs, directory, base)
+  const hiddenStart = hiddenTailStart(fs, directory, last, begin)
+  const isNoted = noteHiddenTail(fs, directory, hiddenStart, begin)
   fs.syncDirectory(directory)
   const isKnownAt = (offset: number): boolean =>
     since === undefined || since >= offset || loadProducers(fs, directory, offset) !== undefined
@@ -70,6 +73,7 @@ export function removeTrimmedRest(
     fs.syncDirectory(directory)
   }
   removeAndFree(fs, directory, last)
+  if (!isNoted && noteHiddenTail(fs, directory, hiddenStart, begin)) fs.syncDirectory(directory)
   if (loadParked(fs, directory) !== undefined) ensureState(fs, directory)
   return begin
 }
