@@ -6,6 +6,21 @@ import { WalrusError } from '@walrus-log/core'
 /** How long a module's `onStop` is awaited. */
 export const STOP_MS_MAX = 10_000
 
+/** How long an aborted handler has to return, and then how long its thread has to end. */
+export const GRACE_MS = 1000
+
+/** How warnings name the queue or the stage that runs a module, and their code. */
+export interface ModuleUser {
+  subject: string
+  code: string
+}
+
+/** What the actors of a job's thread and of a stage's thread have in common. */
+export interface ModuleRunner {
+  /** Loads the module, and calls its `onStart`. */
+  load(url: string, args: unknown): Promise<Error | { hasOnStop: boolean; warning: string | undefined }>
+}
+
 /** The key of the environment data that marks a handler's thread. It also reaches another copy of the package. */
 export const HANDLER_THREAD = 'walrus-handler-thread'
 

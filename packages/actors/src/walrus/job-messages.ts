@@ -6,8 +6,9 @@
 import type { Codec, EncodedError } from '@walrus-log/core'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
 import type { ActorRef } from '../system/kernel/ref.js'
+import type { ModuleRunner, ModuleUser } from './handler-thread.js'
 
-export interface RunnerArgs {
+export interface RunnerArgs extends ModuleUser {
   topic: { name: string; codec: Codec }
   inbox: ActorRef<WorkerInbox>
 }
@@ -28,9 +29,7 @@ export type Thrown = EncodedError | string | number | boolean | null | undefined
 /** What `encodeResult` has returned, the delay of `postpone`, or what the handler has thrown. */
 export type Answer = Uint8Array | null | Error | number | [thrown: Thrown]
 
-export interface JobRunner {
-  /** Loads the module, and calls its `onStart`. */
-  load(url: string, args: unknown): Promise<Error | { hasOnStop: boolean; warning: string | undefined }>
+export interface JobRunner extends ModuleRunner {
   run(...start: JobStart): Promise<Answer>
   abort(reason: Error): void
 }

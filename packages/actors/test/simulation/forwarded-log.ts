@@ -1,3 +1,4 @@
+import assert from 'node:assert'
 import type { Walrus } from '@walrus-log/actors'
 import { type HeldPartition, NodeFileSystem, type Share, type Timer, type TopicRequest } from '@walrus-log/core'
 import type { Membership } from '#actors/log/client/group-messages.js'
@@ -161,6 +162,7 @@ export class ForwardedLog {
       fs: new NodeFileSystem(),
       fileSystem: undefined,
       groups: this.#groups,
+      openStage: () => assert.fail('a simulated log has no threads'),
     })
   }
 
