@@ -15,6 +15,7 @@ import { recordTests } from './records.js'
 import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
 import { securedOperationTests, securedTests } from './secured.js'
+import { stageTests } from './stages.js'
 import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
 import { clusterTopicAdminTests, topicAdminTests } from './topic-admin.js'
 import { tracingTests } from './tracing.js'
@@ -34,6 +35,7 @@ function sharedTests(host: Host): void {
   groupTests(host)
   groupAdminTests(host)
   deliveryTests(host)
+  stageTests(host)
   describe('pauses and lag', () => pauseTests(host))
   actorTests(host)
   storedEntityTests(host)

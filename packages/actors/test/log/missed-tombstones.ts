@@ -39,6 +39,8 @@ export async function expectMissedTombstone(walrus: Walrus): Promise<string> {
   const error = await errorOf(readFrom(users, position))
   expect(error).toMatchObject({ code: 'LOG_DIVERGED', topic: 'users', partition: 0, offset: 0 })
   expect(await errorOf(paused.next())).toMatchObject({ code: 'LOG_DIVERGED', offset: 0 })
+  const sink = users.consumer('sink', { follow: false }).eachBatch(() => {}, { positions: () => [position] })
+  expect(await errorOf(sink)).toMatchObject({ code: 'LOG_DIVERGED', offset: 0, resumeAt: error.resumeAt })
   // A rebuild needs no such tombstone, even if it is interrupted.
   const rebuilding = await readFrom(users, error.resumeAt, 1)
   expect(await readFrom(users, rebuilding)).not.toBe(rebuilding)

@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest'
+import type { BatchContext, LogRecord } from 'walrus-log'
+import { program } from '../../packages/actors/test/system/program.js'
+import { collectWarnings } from '../../packages/actors/test/transaction/support.js'
+import { appendNumbers, numbers, sorted, valuesOf } from '../../packages/cluster/test/support/numbers.js'
+import { type Host, uses } from './hosts.js'
+
+export function stageTests(host: Host): void {
+  test('a stage on threads stores its output once, and makes a dead letter of a record that ends its thread', async () => {
+    collectWarnings()
+    const names = ['threaded', 'threaded.out', 'threaded.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['threaded'] })
+    const [input, out, dead] = await Promise.all(
+      names.map((name) => walrus.topic<number>(name, { codec: 'json', partitions: name === 'threaded' ? 2 : 1 })),
+    )
+    await appendNumbers(input, 0, 50)
+    const url = program({
+      'stage.js': `
+        let out
+        export async function onStart({ walrus, args }) { out = await walrus.topic(args) }
+        export default ({ value }, tx) => (value === 7 ? process.exit(1) : tx.append(out, value))`,
+    })
+    const consumer = input.consumer('threaded', { follow: false })
+    await consumer.transform(url('stage.js'), { threads: 2, args: out.name, deadLetters: dead.name })
+    expect(sorted(await valuesOf(out))).toEqual(numbers(0, 50).filter((value) => value !== 7))
+    expect([await valuesOf(dead), (await input.describeGroup('threaded')).lag]).toEqual([[7], 0])
+  })
+
+  test("a sink stores each record once, although its former owner's batch arrives late", async () => {
+    const walrus = await host.walrus(uses('sunk', 'sunk'))
+    const topic = await walrus.topic<number>('sunk', { codec: 'json' })
+    await appendNumbers(topic, 0, 10)
+    const rows: number[] = []
+    const stored = new Map<number, string>()
+    const store = (records: LogRecord<number>[], { positions, previous }: BatchContext): void => {
+      if ((stored.get(0) ?? null) !== previous.get(0)) throw new Error('another call has stored these records')
+      stored.set(0, positions.get(0)!)
+      for (const { value } of records) rows.push(value)
+    }
+    const options = { recordsMax: 4, positions: () => stored.values() }
+    const former = topic.consumer('sunk')
+    let late: (() => void) | undefined
+    await former.eachBatch(async (...batch) => {
+      late = () => store(...batch)
+      await former.close()
+    }, options)
+    const next = await (await (host.peer?.() ?? walrus)).topic<number>('sunk')
+    await next.consumer('sunk', { follow: false }).eachBatch((...batch) => {
+      late?.()
+      late = undefined
+      store(...batch)
+    }, options)
+    expect([rows, (await topic.describeGroup('sunk')).lag]).toEqual([numbers(0, 10), 0])
+  })
+}
