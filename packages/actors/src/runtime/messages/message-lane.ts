@@ -4,7 +4,7 @@ import { LaneWriter } from '../lanes/lane-writer.js'
 import { AtomicWords, type LaneFraming, type LaneLocation } from '../lanes/layout.js'
 import { Packr } from './packr.js'
 
-/** An entry has four header words (length, kind, payload length, 0), followed by part of a msgpack message. */
+/** An entry has four header words (length, kind, payload length, the message's length), followed by part of a msgpack message. */
 export const MESSAGE_FRAMING: LaneFraming = { frameAt: 0, entryBytesMin: 16 }
 const HEADER_BYTES = 16
 const KIND_PART = 0x4d50_4152
@@ -51,7 +51,7 @@ export class MessageSender {
       this.#region.u32[word] = entryBytes
       this.#region.u32[word + 1] = isLast ? KIND_LAST : KIND_PART
       this.#region.u32[word + 2] = part.length
-      this.#region.u32[word + 3] = 0
+      this.#region.u32[word + 3] = bytes.length
       this.#region.put(at + HEADER_BYTES, part)
       this.#lane.publish(at + entryBytes)
       sent = true
@@ -69,7 +69,9 @@ export class MessageSender {
 export class MessageReceiver {
   readonly #region: Region
   readonly #lane: LaneReader
-  #parts: Uint8Array[] = []
+  /** The message that is arriving, and how much of it has. */
+  #message: Uint8Array | undefined
+  #filled = 0
   readonly #onRoom: () => void
 
   constructor(region: Region, words: Int32Array, place: LaneLocation, onRoom: () => void) {
@@ -85,10 +87,19 @@ export class MessageReceiver {
     for (let at = this.#lane.next(); at >= 0; at = this.#lane.next()) {
       const word = at >>> 2
       const length = this.#region.u32[word + 2]
-      this.#parts.push(this.#region.u8.slice(at + HEADER_BYTES, at + HEADER_BYTES + length))
-      if (this.#region.u32[word + 1] !== KIND_LAST) continue
-      messages.push(packr.unpack(this.#parts.length === 1 ? this.#parts[0] : Buffer.concat(this.#parts)))
-      this.#parts = []
+      const part = this.#region.view(at + HEADER_BYTES, length)
+      const isLast = this.#region.u32[word + 1] === KIND_LAST
+      if (isLast && this.#message === undefined) {
+        messages.push(packr.unpack(part.slice()))
+        continue
+      }
+      this.#message ??= Buffer.allocUnsafeSlow(this.#region.u32[word + 3])
+      this.#message.set(part, this.#filled)
+      this.#filled += length
+      if (!isLast) continue
+      messages.push(packr.unpack(this.#message))
+      this.#message = undefined
+      this.#filled = 0
     }
     this.#lane.release()
     this.#onRoom()
