@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineActor, type SubscribedRecord, type Topic, type Walrus } from 'walrus-log'
+import { notingProgram } from '../../packages/actors/test/system/noting-program.js'
 import { until } from '../../packages/cluster/test/nodes/node-processes.js'
 import { appendNumbers, numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { takeValues } from './groups.js'
@@ -41,8 +42,17 @@ async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<(
     }),
   )
   await called
+  const stage = notingProgram(`
+    const mark = new URL('./ended', import.meta.url)
+    setInterval(() => { if (hasGo() && !fs.existsSync(mark)) { fs.writeFileSync(mark, ''); process.exit(1) } }, 5)
+    export default ({ value }) => note(value)`)
+  const staged = topic.consumer('staged').each(stage.url, { threads: 1 })
+  await until('the stage runs', async () => stage.notes().length > 0)
   return () => {
     open()
+    // The thread's replacement starts during the outage.
+    stage.go()
+    const noted = () => [...new Set(stage.notes())].map(Number)
     const subscribed = collect(async (take) => {
       const onRecords = (records: SubscribedRecord<number>[]): void => {
         for (const { value } of records) take(value)
@@ -60,6 +70,10 @@ async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<(
       takeValues(committing, 9).then((values) => [...first, ...values]),
       takeValues(topic.consumer('joining'), 10),
       collect((take) => topic.consumer('each').each(({ value }) => take(value))),
+      collect((take) => topic.consumer('batches').eachBatch((records) => records.map(({ value }) => take(value)))),
+      Promise.race([staged, until('the stage has all', async () => noted().length >= 10)]).then(() =>
+        noted().slice(0, 10),
+      ),
       delivered,
       subscribed,
     ]

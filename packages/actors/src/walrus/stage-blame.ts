@@ -1,57 +1,78 @@
 // Decides which attempts of a stage fail because they have ended a thread. Pure.
 //
-// A timeout is the record's fault at once. A crash may have another cause, such as a leak, so it takes two in the same record's calls.
+//   the running call                       a block        a crash
+//   had not awaited                        two strikes    one strike, because a leak may be the cause
+//   had awaited, and was the first         one strike     one strike
+//   had awaited, after uncommitted calls   none           none
+//
+// Two strikes fail an attempt. After an `await`, the cause may be a promise or a timer that an earlier call has left behind. If that call is
+// not committed, it runs again and would strike again. So a thread commits before it calls a suspect, which makes that call the first.
+//
 // The verdicts only bridge the time until the failure is in the group's cursor. The crash guard remains for crashes that show no record.
 
 import { WalrusError } from '@walrus-log/core'
 
 /** Beyond this, the oldest suspects are forgotten, which costs each of them a crash or two more. */
 const SUSPECTS_MAX = 1000
+const STRIKES_MAX = 2
 
-/** The call that was running when a thread ended. */
-export interface RunningCall {
+interface RecordPlace {
   partition: number
   offset: number
+}
+
+/** The call that was running when a thread ended. */
+export interface RunningCall extends RecordPlace {
   attempt: number
+  hasAwaited: boolean
+  /** Whether all earlier calls of its thread were committed when it began. */
+  isFirst: boolean
 }
 
 /** The record's attempts up to this one fail with the error, without a call. Earlier failures may not have been committed. */
-export type Verdict = RunningCall & { error: Error }
+export interface Verdict {
+  attempt: number
+  error: Error
+}
 
-const keyOf = ({ partition, offset }: Omit<RunningCall, 'attempt'>): string => `${partition}/${offset}`
+export interface Suspect extends RecordPlace {
+  strikes: number
+  verdict: Verdict | null
+}
 
 export class StageBlame {
-  /** A suspect without an error has been in one crash. */
-  readonly #suspects = new Map<string, RunningCall & { error?: Error }>()
+  readonly #suspects = new Map<string, Suspect>()
 
   get isEmpty(): boolean {
     return this.#suspects.size === 0
   }
 
-  get verdicts(): Verdict[] {
-    return [...this.#suspects.values()].filter((suspect): suspect is Verdict => suspect.error !== undefined)
+  get suspects(): Suspect[] {
+    return [...this.#suspects.values()]
   }
 
   timedOut(call: RunningCall, error: Error): void {
-    this.#note({ ...call, error })
+    this.#strike(call, call.hasAwaited ? Number(call.isFirst) : STRIKES_MAX, error)
   }
 
   crashed(call: RunningCall, cause: Error): void {
-    const message = `two threads have ended while they were running this record: ${cause.message}`
-    const isKnown = this.#suspects.has(keyOf(call))
-    this.#note(isKnown ? { ...call, error: new WalrusError('HANDLER_CRASHED', message, { cause }) } : call)
+    const message = `several threads have ended while they were running this record: ${cause.message}`
+    this.#strike(call, Number(call.isFirst || !call.hasAwaited), new WalrusError('HANDLER_CRASHED', message, { cause }))
   }
 
-  #note(suspect: RunningCall & { error?: Error }): void {
-    const known = this.#suspects.get(keyOf(suspect))
+  #strike({ partition, offset, attempt }: RunningCall, strikes: number, error: Error): void {
+    const key = `${partition}/${offset}`
+    const suspect = this.#suspects.get(key) ?? { partition, offset, strikes: 0, verdict: null }
+    suspect.strikes += strikes
     // A thread that had not yet heard of the verdict may have repeated an earlier attempt.
-    const attempt = Math.max(suspect.attempt, known?.error === undefined ? 0 : known.attempt)
-    this.#suspects.set(keyOf(suspect), { ...suspect, attempt })
+    if (strikes > 0 && suspect.strikes >= STRIKES_MAX)
+      suspect.verdict = { attempt: Math.max(attempt, suspect.verdict?.attempt ?? 0), error }
+    this.#suspects.set(key, suspect)
     if (this.#suspects.size > SUSPECTS_MAX) this.#suspects.delete(this.#suspects.keys().next().value!)
   }
 
   /** Forgets the records before the group's cursors, so that they run again after a reset. Returns whether there were any. */
-  forgetHandled(cursors: readonly { partition: number; offset: number }[]): boolean {
+  forgetHandled(cursors: readonly RecordPlace[]): boolean {
     const { size } = this.#suspects
     const offsets = new Map(cursors.map(({ partition, offset }) => [partition, offset]))
     for (const [key, { partition, offset }] of this.#suspects)
@@ -60,20 +81,22 @@ export class StageBlame {
   }
 }
 
-/** One thread's copy of the verdicts. */
-export class Verdicts {
-  readonly #byOffset = new Map<number, Verdict[]>()
+/** One thread's copy of the suspects. */
+export class Suspects {
+  /** By partition and offset. */
+  readonly #verdicts: (Map<number, Verdict | null> | undefined)[] = []
 
-  constructor(verdicts: readonly Verdict[]) {
-    for (const verdict of verdicts)
-      this.#byOffset.set(verdict.offset, [...(this.#byOffset.get(verdict.offset) ?? []), verdict])
+  constructor(suspects: readonly Suspect[]) {
+    for (const { partition, offset, verdict } of suspects)
+      this.#verdicts[partition] = (this.#verdicts[partition] ?? new Map()).set(offset, verdict)
   }
 
-  errorOf(partition: number, offset: number, attempt: number): Error | undefined {
-    const verdicts = this.#byOffset.size === 0 ? undefined : this.#byOffset.get(offset)
-    if (verdicts === undefined) return undefined
-    for (const verdict of verdicts)
-      if (verdict.partition === partition && attempt <= verdict.attempt) return verdict.error
-    return undefined
+  has({ partition, offset }: RecordPlace): boolean {
+    return this.#verdicts.length > 0 && this.#verdicts[partition]?.has(offset) === true
+  }
+
+  verdictOf(record: RecordPlace, attempt: number): Verdict | undefined {
+    const verdict = this.has(record) ? this.#verdicts[record.partition]!.get(record.offset) : undefined
+    return verdict != null && attempt <= verdict.attempt ? verdict : undefined
   }
 }

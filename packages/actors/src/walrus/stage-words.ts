@@ -5,6 +5,7 @@ import {
   clientAt,
   jobThreadAt,
   STAGE_ATTEMPT_AT,
+  STAGE_DOUBTS_AT,
   STAGE_OFFSET_AT,
   STAGE_PARTITION_AT,
   STAGE_PULSE_AT,
@@ -13,7 +14,9 @@ import {
 import type { SharedMemory } from '../runtime/memory/shared-memory.js'
 import type { RunningCall } from './stage-blame.js'
 
-const NO_PARTITION = -1
+export const NO_PARTITION = -1
+const HAS_AWAITED = 1
+const FOLLOWS_OTHERS = 2
 
 export class StageWords {
   readonly life: number
@@ -36,18 +39,20 @@ export class StageWords {
 
   // The stage's thread writes without fences. Its parent acts on the words only once they have stood still for a second, or the thread has ended.
 
-  begin(partition: number, offset: number, attempt: number): void {
+  begin(partition: number, offset: number, attempt: number, isFirst: boolean): void {
     const words = this.#words
     const at = this.#at
     this.#doubles[(at + STAGE_OFFSET_AT) >> 1] = offset
     words[at + STAGE_ATTEMPT_AT] = attempt
+    words[at + STAGE_DOUBTS_AT] = isFirst ? 0 : FOLLOWS_OTHERS
     words[at + STAGE_PARTITION_AT] = partition
     words[at + STAGE_RUNNING_AT]++
     words[at + STAGE_PULSE_AT]++
   }
 
-  /** From its first `await` on, a call is to blame only if no other is running. */
+  /** From its first `await` on, a call is shown only if no other is running. */
   awaits(): void {
+    this.#words[this.#at + STAGE_DOUBTS_AT] |= HAS_AWAITED
     if (this.#words[this.#at + STAGE_RUNNING_AT] > 1) this.#words[this.#at + STAGE_PARTITION_AT] = NO_PARTITION
   }
 
@@ -74,6 +79,14 @@ export class StageWords {
     const attempt = Atomics.load(this.#words, this.#at + STAGE_ATTEMPT_AT)
     const offset = this.#doubles[(this.#at + STAGE_OFFSET_AT) >> 1]
     const isKnown = partition !== NO_PARTITION && Atomics.load(this.#words, this.#lifeAt) === this.life
-    return isKnown ? { partition, offset, attempt } : undefined
+    if (!isKnown) return undefined
+    const doubts = Atomics.load(this.#words, this.#at + STAGE_DOUBTS_AT)
+    return {
+      partition,
+      offset,
+      attempt,
+      hasAwaited: (doubts & HAS_AWAITED) > 0,
+      isFirst: (doubts & FOLLOWS_OTHERS) === 0,
+    }
   }
 }

@@ -137,14 +137,49 @@ describe('a record that ends its thread', () => {
     expect(await sortedValuesOf(out)).toEqual(numbers(40).filter((value) => value !== 7))
   })
 
-  test('fails its whole batch', async () => {
-    const { topic, url } = await open('export default () => process.exit(1)', 3, 1)
+  test('after an await is blamed, but not the record that was running when its forgotten promise rejected', async () => {
+    const { walrus, topic, out, url } = await open(
+      `
+      let out, reject
+      export async function onStart({ walrus }) { out = await walrus.topic('out') }
+      export default async ({ value }, tx) => {
+        if (value === 3) new Promise((_, fail) => { reject = fail })
+        await null
+        if (value === 4 && reject) await new Promise(() => reject(new Error('forgotten')))
+        if (value === 6) process.exit(1)
+        tx.append(out, value)
+      }`,
+      8,
+      1,
+    )
+    await topic.consumer('g', ONCE).transform(url, { deadLetters: 'dead' })
+    expect([await lettersOf(walrus), await sortedValuesOf(out)]).toEqual([
+      ['6 1 HANDLER_CRASHED'],
+      [0, 1, 2, 3, 4, 5, 7],
+    ])
+  })
+
+  test('fails its whole batch, whose next thread does not repeat the earlier delays', async () => {
+    const source = 'export const retryMs = (attempt) => (note(attempt), attempt < 3 ? 1 : undefined)'
+    const { topic, url, notes } = await open(`${source}\nexport default () => process.exit(1)`, 3, 1)
     const error = await errorOf(topic.consumer('g', ONCE).eachBatch(url))
     expect(error).toMatchObject({ code: 'BATCH_FAILED', partition: 0, offset: 0, cause: { code: 'HANDLER_CRASHED' } })
+    expect(notes()).toEqual(['1', '2', '3'])
   })
 })
 
 describe('a blocked thread', () => {
+  test('is replaced if it was loading its positions', SLOW, async () => {
+    const source =
+      "export function positions() { if (!hasGo()) for (;;); return [] }\nexport default () => note('call')"
+    const { topic, url, go, notes, warnings } = await open(source, 1, 1)
+    const running = topic.consumer('g', ONCE).eachBatch(url, { timeoutMs: 1000 })
+    await until(() => warnings.some((words) => words.includes('replaces a thread')))
+    go()
+    await running
+    expect(notes()).toEqual(['call'])
+  })
+
   test('is terminated after timeoutMs, and its record is a dead letter', async () => {
     const { walrus, topic, out, url } = await open(copier('if (value === 2) for (;;);'), 6)
     await topic.consumer('g', ONCE).transform(url, { threads: 2, deadLetters: 'dead', timeoutMs: 1 })
@@ -256,6 +291,13 @@ describe('the end of a stage', () => {
     await consumer.close()
     await running
     expect([notes(), await threads()]).toEqual([[], []])
+  })
+
+  test('by a log that closes before the stage has loaded', async () => {
+    const { walrus, topic, url } = await open(WAITING)
+    const ended = codeOf(topic.consumer('g').each(url))
+    await walrus.close()
+    expect(await ended).toBe('CLOSED')
   })
 
   test('by the deletion of its topic', async () => {
