@@ -16,7 +16,7 @@ import { WalrusError } from '@walrus-log/core'
 const SUSPECTS_MAX = 1000
 const STRIKES_MAX = 2
 
-interface RecordPlace {
+export interface RecordPlace {
   partition: number
   offset: number
 }
@@ -51,16 +51,20 @@ export class StageBlame {
     return [...this.#suspects.values()]
   }
 
-  timedOut(call: RunningCall, error: Error): void {
-    this.#strike(call, call.hasAwaited ? Number(call.isFirst) : STRIKES_MAX, error)
+  timedOut(call: RunningCall, error: Error): Suspect {
+    return this.#strike(call, call.hasAwaited ? Number(call.isFirst) : STRIKES_MAX, error)
   }
 
-  crashed(call: RunningCall, cause: Error): void {
+  crashed(call: RunningCall, cause: Error): Suspect {
     const message = `several threads have ended while they were running this record: ${cause.message}`
-    this.#strike(call, Number(call.isFirst || !call.hasAwaited), new WalrusError('HANDLER_CRASHED', message, { cause }))
+    return this.#strike(
+      call,
+      Number(call.isFirst || !call.hasAwaited),
+      new WalrusError('HANDLER_CRASHED', message, { cause }),
+    )
   }
 
-  #strike({ partition, offset, attempt }: RunningCall, strikes: number, error: Error): void {
+  #strike({ partition, offset, attempt }: RunningCall, strikes: number, error: Error): Suspect {
     const key = `${partition}/${offset}`
     const suspect = this.#suspects.get(key) ?? { partition, offset, strikes: 0, verdict: null }
     suspect.strikes += strikes
@@ -69,15 +73,19 @@ export class StageBlame {
       suspect.verdict = { attempt: Math.max(attempt, suspect.verdict?.attempt ?? 0), error }
     this.#suspects.set(key, suspect)
     if (this.#suspects.size > SUSPECTS_MAX) this.#suspects.delete(this.#suspects.keys().next().value!)
+    return suspect
   }
 
-  /** Forgets the records before the group's cursors, so that they run again after a reset. Returns whether there were any. */
-  forgetHandled(cursors: readonly RecordPlace[]): boolean {
-    const { size } = this.#suspects
+  /** Forgets the records before the group's cursors, so that they run again after a reset. Returns them. */
+  forgetHandled(cursors: readonly RecordPlace[]): RecordPlace[] {
     const offsets = new Map(cursors.map(({ partition, offset }) => [partition, offset]))
-    for (const [key, { partition, offset }] of this.#suspects)
-      if (offset < (offsets.get(partition) ?? 0)) this.#suspects.delete(key)
-    return this.#suspects.size < size
+    const handled: RecordPlace[] = []
+    for (const [key, { partition, offset }] of this.#suspects) {
+      if (offset >= (offsets.get(partition) ?? 0)) continue
+      this.#suspects.delete(key)
+      handled.push({ partition, offset })
+    }
+    return handled
   }
 }
 
@@ -86,9 +94,13 @@ export class Suspects {
   /** By partition and offset. */
   readonly #verdicts: (Map<number, Verdict | null> | undefined)[] = []
 
-  constructor(suspects: readonly Suspect[]) {
+  add(suspects: readonly Suspect[]): void {
     for (const { partition, offset, verdict } of suspects)
       this.#verdicts[partition] = (this.#verdicts[partition] ?? new Map()).set(offset, verdict)
+  }
+
+  forget(records: readonly RecordPlace[]): void {
+    for (const { partition, offset } of records) this.#verdicts[partition]?.delete(offset)
   }
 
   has({ partition, offset }: RecordPlace): boolean {

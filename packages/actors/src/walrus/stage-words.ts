@@ -50,10 +50,11 @@ export class StageWords {
     words[at + STAGE_PULSE_AT]++
   }
 
-  /** From its first `await` on, a call is shown only if no other is running. */
-  awaits(): void {
+  /** From its first `await` on, a call is shown only if no other is running, or if the others have the same record. */
+  awaits(isSameRecord: boolean): void {
     this.#words[this.#at + STAGE_DOUBTS_AT] |= HAS_AWAITED
-    if (this.#words[this.#at + STAGE_RUNNING_AT] > 1) this.#words[this.#at + STAGE_PARTITION_AT] = NO_PARTITION
+    if (!isSameRecord && this.#words[this.#at + STAGE_RUNNING_AT] > 1)
+      this.#words[this.#at + STAGE_PARTITION_AT] = NO_PARTITION
   }
 
   end(): void {

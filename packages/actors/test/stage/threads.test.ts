@@ -113,6 +113,23 @@ describe('a record that ends its thread', () => {
     await running
   })
 
+  test('is one of many, whose errors together exceed a mailbox', SLOW, async () => {
+    const source =
+      "export default () => new Promise(() => setImmediate(() => { throw new Error('x'.repeat(100_000)) }))"
+    const { walrus, topic, url, warnings } = await open(source, 4, 1)
+    await topic.consumer('g', ONCE).each(url, { deadLetters: 'dead' })
+    expect(await lettersOf(walrus)).toEqual(numbers(4).map((value) => `${value} 1 HANDLER_CRASHED`))
+    expect(warnings.filter((words) => words.includes('replaces a thread'))).toHaveLength(8)
+  })
+
+  test('fails its batch although an earlier attempt is still running', SLOW, async () => {
+    const source =
+      'export default async (_, { attempt }) => { await null; attempt === 1 ? await new Promise(() => {}) : process.exit(1) }'
+    const { topic, url } = await open(source, 1, 1)
+    const running = topic.consumer('g', ONCE).eachBatch(url, { timeoutMs: 500, retryMs: [1] })
+    expect(await errorOf(running)).toMatchObject({ code: 'BATCH_FAILED', cause: { code: 'HANDLER_CRASHED' } })
+  })
+
   test('ends a stage that has no dead letters', async () => {
     const { topic, url } = await open('export default ({ value }) => { if (value === 1) process.exit(1) }', 4)
     expect(await codeOf(topic.consumer('g').each(url, { threads: 2 }))).toBe('HANDLER_CRASHED')
@@ -380,6 +397,15 @@ test('a module exports the options that are functions', async () => {
   )
   await topic.consumer('g', ONCE).eachBatch(url)
   expect(notes()).toEqual(['later', '3 1'])
+})
+
+test("a CommonJS module's functions may be properties of its handler, and a thrown object keeps its fields", async () => {
+  const { topic } = await open('', 1, 1)
+  const url = program({
+    'stage.cjs':
+      'let status\nmodule.exports = Object.assign(() => { throw { status } }, { onStart() { status = 500 } })',
+  })
+  await expect(topic.consumer('g').each(url('stage.cjs'))).rejects.toEqual({ status: 500 })
 })
 
 test('what does not fit threads is refused before any starts', async () => {
