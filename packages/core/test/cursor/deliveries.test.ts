@@ -9,6 +9,7 @@ import { refusal } from '../support/partition.js'
 import { DeliveryStory } from './delivery-story.js'
 
 const SEEDS = 600
+const STAGE_SEEDS = 150
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 3 }
 
 /** Creates a scheduler with `count` keyless records in partition 0. */
@@ -43,6 +44,16 @@ describe('the retry scheduler', () => {
       'given up',
     )
     if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
+  })
+
+  it("keeps those rules in a stage's thread, which delays a commit by at most 200 ms, and not at all after a lone record", async () => {
+    const usual = { from: 1, seeds: STAGE_SEEDS, only: 'deliveries' }
+    const { failed, counts } = await runSeeds(usual, (seed, counts, trace) =>
+      new DeliveryStory(seed, counts, trace, true).run(),
+    )
+    expect(failed).toEqual([])
+    const kinds = ['lone commit', 'quiet pause', 'backlog pause', 'crash reported']
+    if (hasEnoughSeeds(counts, STAGE_SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
   it("gives a record up while the crash guard holds its key's next one", () => {
