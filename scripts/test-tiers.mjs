@@ -77,7 +77,7 @@ export const ENTRIES = {
     ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/partitions kafka/simulation operations/pruning'),
     ...below(
       `${CLUSTER}/applications`,
-      'bank local-records queues/seeds queues/storage scheduling stories transactions',
+      'bank local-records queues/seeds queues/storage scheduling sinks/cluster stories transactions',
     ),
     ...below(`${CLUSTER}/programs`, 'programs group-admin moving-partitions'),
     ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing threads'),
