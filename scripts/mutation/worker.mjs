@@ -67,6 +67,7 @@ const STORIES = {
   bank: ['cluster/test/applications/bank-story.ts', 'BankStory'],
   transactions: ['cluster/test/applications/transactions/transaction-story.ts', 'TransactionStory'],
   queues: ['cluster/test/applications/queues/queue-story.ts', 'QueueStory'],
+  sinks: ['cluster/test/applications/sinks/cluster-story.ts', 'SinkStory'],
   kafka: ['cluster/test/kafka/simulation/kafka-story.ts', 'KafkaStory'],
   kafkaTransactions: ['cluster/test/kafka/simulation/kafka-story.ts', 'KafkaTransactionsStory'],
   store: ['store/test/simulation/protocol-story.ts', 'ProtocolStory'],

@@ -38,6 +38,7 @@ import { SECURING_RULES } from './rules/securing.mjs'
 import { SETTLED_RULES } from './rules/settled.mjs'
 import { SHARED_LOG_RULES } from './rules/shared-log.mjs'
 import { SHARED_MIRROR_RULES } from './rules/shared-mirror.mjs'
+import { STAGE_RULES } from './rules/stages.mjs'
 import { STORE_CLIENT_RULES } from './rules/store/store-client.mjs'
 import { STORE_COLD_RULES } from './rules/store/store-cold.mjs'
 import { STORE_DURABILITY_RULES } from './rules/store/store-durability.mjs'
@@ -670,6 +671,7 @@ export const WORLD_RULES = [
   ...KAFKA_TRANSACTIONS_RULES,
   ...KAFKA_WIRE_RULES,
   ...EACH_RULES,
+  ...STAGE_RULES,
   ...GROUP_ADMIN_RULES,
   ...TOPIC_ADMIN_RULES,
   ...BANK_RULES,

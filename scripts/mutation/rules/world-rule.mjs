@@ -7,7 +7,7 @@ import { LEASE_RULES } from '../lease-rules.mjs'
  * `test`: the file (see `testFile`) and a part of the title of the test that detects the mutant. Without a test, seeds of
  * `story` are run. The default story is a cluster with text-protocol clients.
  *
- * @typedef {'world' | 'securing' | 'programs' | 'limits' | 'bank' | 'transactions' | 'queues' | 'store' | 'kafka' | 'kafkaTransactions'} Story
+ * @typedef {'world' | 'securing' | 'programs' | 'limits' | 'bank' | 'transactions' | 'queues' | 'sinks' | 'store' | 'kafka' | 'kafkaTransactions'} Story
  * @typedef {{ name: string, places: Place[], test?: [string, string], story?: Story }} WorldRule
  */
 
