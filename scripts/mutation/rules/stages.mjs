@@ -24,7 +24,7 @@ export const STAGE_RULES = [
   inSinks("a position lies after its batch's last record", [POSITIONS, '«last.offset + 1»', 'last.offset']),
   inStage('no other record is blamed', 'one crash is no evidence against a record', [
     BLAME,
-    'isKnown = «this.#suspects.has(keyOf(call))»',
+    '«suspect.strikes >= STRIKES_MAX»',
     'true',
   ]),
   inStage('no other record is blamed', 'a verdict spares the later attempts', [

@@ -1,4 +1,4 @@
-// The threads of a `transform` stage, and records that end them. `StageBlame`, `Verdicts`, `StageWords`, `RetryScheduler` with its
+// The threads of a `transform` stage, and records that end them. `StageBlame`, `Suspects`, `StageWords`, `RetryScheduler` with its
 // `CrashGuard`, and `GroupAssignment` are the production code. The story plays the parts of `StageRun`, `EachRun` and the coordinator.
 //
 // A bad record crashes or blocks its thread, before or after its first `await`, at some or all attempts. Threads also die without a culprit.
@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { type Cursor, type CursorCommit, type Delivery, RetryScheduler } from '@walrus-log/core'
 import { jobThreadAt } from '#actors/runtime/memory/layout.js'
 import type { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
-import { StageBlame, type Verdict, Verdicts } from '#actors/walrus/stage-blame.js'
+import { StageBlame, Suspects } from '#actors/walrus/stage-blame.js'
 import { StageWords } from '#actors/walrus/stage-words.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
 import { GroupAssignment } from '../../../core/test/support/group-assignment.js'
@@ -53,9 +53,9 @@ interface Thread {
   number: number
   deliveries: RetryScheduler<StoredRecord>
   words: StageWords
-  verdicts: Verdicts
+  suspects: Suspects
   /** The parent's messages, in order. */
-  inbox: { dueMs: number; verdicts: Verdict[] }[]
+  inbox: { dueMs: number; deliver(suspects: Suspects): void }[]
   /** By partition: the next offset to read. */
   nexts: Map<number, number>
   calls: { delivery: Delivery<StoredRecord>; dueMs: number }[]
@@ -174,7 +174,8 @@ export class StageStory {
     this.#nowMs += STEP_MS
     if (this.#nowMs % FORGET_MS === 0) {
       const cursors = this.#cursors.map(({ offset }, partition) => ({ partition, offset }))
-      if (this.#blame.forgetHandled(cursors)) this.#sendVerdicts()
+      const handled = this.#blame.forgetHandled(cursors)
+      if (handled.length > 0) this.#tellAll((suspects) => suspects.forget(handled))
     }
     for (const [seat, thread] of this.#seats.entries()) {
       if (typeof thread === 'number') {
@@ -200,7 +201,7 @@ export class StageStory {
       number,
       deliveries: this.#newScheduler(),
       words: new StageWords(this.#memory, seat),
-      verdicts: new Verdicts(this.#blame.verdicts),
+      suspects: this.#copySuspects(),
       inbox: [],
       nexts: new Map(),
       calls: [],
@@ -210,10 +211,16 @@ export class StageStory {
     }
   }
 
+  #copySuspects(): Suspects {
+    const suspects = new Suspects()
+    suspects.add(this.#blame.suspects)
+    return suspects
+  }
+
   /** One turn of a thread's event loop. */
   #turn(thread: Thread): void {
     const { deliveries, inbox } = thread
-    while (inbox[0]?.dueMs <= this.#nowMs) thread.verdicts = new Verdicts(inbox.shift()!.verdicts)
+    while (inbox[0]?.dueMs <= this.#nowMs) inbox.shift()!.deliver(thread.suspects)
     deliveries.wake(this.#nowMs)
     if (thread.commit !== undefined && thread.commit.dueMs <= this.#nowMs) this.#endCommit(thread)
     this.#rebalance(thread)
@@ -248,9 +255,7 @@ export class StageStory {
         nexts.set(partition, this.#cursors[partition].offset)
       } else if (!isHeld) this.#assignment.release(number, partition, generation)
       else if ((isRevoked || deliveries.of(partition).drain !== undefined) && deliveries.drain(partition)) {
-        this.#endCommit(thread)
-        this.#beginCommit(thread)
-        this.#endCommit(thread)
+        this.#commitAll(thread)
         deliveries.revoke(partition)
         nexts.delete(partition)
         this.#assignment.release(number, partition, generation)
@@ -264,8 +269,10 @@ export class StageStory {
     const { of, offset, tries, isInterrupted } = delivery
     const { name, deaths, isSynchronous } = delivery.item!
     const attempt = tries + 1
-    thread.words.begin(of.partition, offset, attempt)
-    const verdict = thread.verdicts.errorOf(of.partition, offset, attempt)
+    const place = { partition: of.partition, offset }
+    if (thread.suspects.has(place)) this.#commitAll(thread)
+    thread.words.begin(of.partition, offset, attempt, thread.deliveries.repeated === 1)
+    const verdict = thread.suspects.verdictOf(place, attempt)
     if (verdict !== undefined || isInterrupted) {
       const judge = verdict === undefined ? 'the crash guard' : 'a verdict'
       this.#say(`thread ${thread.number}: ${judge} fails attempt ${attempt} of ${name}`)
@@ -277,7 +284,7 @@ export class StageStory {
       this.#settle(thread, delivery, false)
     } else if (isSynchronous) this.#act(thread, delivery)
     else {
-      thread.words.awaits()
+      thread.words.awaits(false)
       thread.calls.push({ delivery, dueMs: this.#nowMs + this.#below(5 * STEP_MS) })
     }
   }
@@ -290,7 +297,10 @@ export class StageStory {
     if (!endsThread(act)) return this.#settle(thread, delivery, act === 'returns')
     thread.end = { act, dueMs: this.#nowMs + (act === 'blocks' ? BLOCKED_MS : 0) }
     record.deaths.push(attempt)
-    const isJudged = new Verdicts(this.#blame.verdicts).errorOf(delivery.of.partition, delivery.offset, attempt)
+    const isJudged = this.#copySuspects().verdictOf(
+      { partition: delivery.of.partition, offset: delivery.offset },
+      attempt,
+    )
     this.#count('death before a late verdict', isJudged !== undefined)
     assert(record.deaths.length <= this.#deathsMax(record), `${record.name} has ended ${record.deaths.length} threads`)
   }
@@ -302,7 +312,8 @@ export class StageStory {
     const isShown = isSynchronous || parallel === 1
     const late = verdictMsMax === 0 ? 0 : bad.length * (threads - 1)
     if (!isShown) return GUARD_DEATHS_MAX + bad.length - 1 + late
-    return (bad[0] === 'blocks' ? 1 : 2) + bad.length - 1 + late
+    // After an `await`, the first death may follow uncommitted calls, and then does not count.
+    return (isSynchronous ? (bad[0] === 'blocks' ? 1 : 2) : 3) + bad.length - 1 + late
   }
 
   #settle({ deliveries, words, outcomes }: Thread, delivery: Delivery<StoredRecord>, isHandled: boolean): void {
@@ -313,6 +324,12 @@ export class StageStory {
     outcomes.push({ record, result: `${isHandled ? 'handled' : 'dead letter'} at attempt ${attempt}` })
     if (isHandled) deliveries.handled(delivery)
     else deliveries.deadLettered(delivery)
+  }
+
+  #commitAll(thread: Thread): void {
+    this.#endCommit(thread)
+    this.#beginCommit(thread)
+    this.#endCommit(thread)
   }
 
   #beginCommit(thread: Thread): void {
@@ -354,15 +371,14 @@ export class StageStory {
     this.#assignment.leave(thread.number)
     this.#seats[seat] = this.#nowMs + this.#below(300)
     if (call === undefined) return
-    if (thread.end!.act === 'blocks') this.#blame.timedOut(call, new Error('blocked'))
-    else this.#blame.crashed(call, new Error('crashed'))
-    this.#sendVerdicts()
+    const isBlocked = thread.end!.act === 'blocks'
+    const suspect = { ...this.#blame[isBlocked ? 'timedOut' : 'crashed'](call, new Error('ended')) }
+    this.#tellAll((suspects) => suspects.add([suspect]))
   }
 
-  #sendVerdicts(): void {
-    const { verdicts } = this.#blame
+  #tellAll(deliver: (suspects: Suspects) => void): void {
     for (const { inbox } of this.#threads)
-      inbox.push({ verdicts, dueMs: this.#nowMs + this.#random() * this.#options.verdictMsMax })
+      inbox.push({ deliver, dueMs: this.#nowMs + this.#random() * this.#options.verdictMsMax })
   }
 
   #say(line: string): void {
