@@ -21,6 +21,12 @@ export interface SealedSegment {
   generation?: number
 }
 
+/** An `IndexBuilder` as plain data. */
+export type IndexBuilderState = Pick<
+  IndexBuilder,
+  'recordCount' | 'batchCount' | 'timestampFirst' | 'timestampMax' | 'epochLast' | 'digest'
+> & { entries: Float64Array; entryNumbers: number; entryPositionNext: number }
+
 /**
  * Builds a segment's index incrementally, as batches are stamped or scanned. Pure.
  *
@@ -34,9 +40,27 @@ export class IndexBuilder {
   timestampMax = 0
   epochLast = 0
   digest = 0
-  #entries = new Float64Array(64 * INDEX_ENTRY_NUMBERS)
+  #entries: Float64Array = new Float64Array(64 * INDEX_ENTRY_NUMBERS)
   #entryNumbers = 0
   #entryPositionNext = 0
+
+  static adopt({ entries, entryNumbers, entryPositionNext, ...totals }: IndexBuilderState): IndexBuilder {
+    const builder = Object.assign(new IndexBuilder(), totals)
+    builder.#entries = entries
+    builder.#entryNumbers = entryNumbers
+    builder.#entryPositionNext = entryPositionNext
+    return builder
+  }
+
+  /** Returns the state for `adopt`. This object must not be used afterwards. */
+  handOver(): IndexBuilderState {
+    return {
+      ...this,
+      entries: this.#entries,
+      entryNumbers: this.#entryNumbers,
+      entryPositionNext: this.#entryPositionNext,
+    }
+  }
 
   /** Adds the batch at `at` in `region`. `position` is its position in the segment file. */
   add(region: Region, at: number, position: number): void {

@@ -5,6 +5,7 @@ import type { PartitionFiles } from '../common/segment-readers.js'
 export interface PartitionPlace extends PartitionFiles {
   partition: number
   slot: number
+  /** The writer that opened the partition. Shared memory names the current one after a move: see `writer-word.ts`. */
   writer: number
   /** The points at which the partition may have lost records, with their Kafka leader epochs. Set only if this process writes the log. */
   divergences?: readonly Divergence[]

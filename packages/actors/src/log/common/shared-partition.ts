@@ -56,6 +56,7 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
+import { writerOfSlot } from '../../runtime/memory/writer-word.js'
 
 /** How long an inline writer waits for its sync thread, and whether such a wait has timed out. */
 export interface SyncWaitLimit {
@@ -410,7 +411,7 @@ export class SharedPartition {
     Atomics.add(this.#memory.words, this.#at + PARTITION_SEALED_AT, 1)
   }
 
-  /** Called by a restarted writer, which counts from zero. */
+  /** Called by a restarted writer and after a move, to count from zero. */
   resetSealed(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_SEALED_AT, 0)
   }
@@ -447,9 +448,10 @@ export class SharedPartition {
     Atomics.store(this.#memory.words, this.#at + PARTITION_REFILL_WANTED_AT, Number(isWanted))
   }
 
-  /** Wakes the partition's writer to handle the requests that are flagged in these words. */
-  callWriter(writer: number): void {
+  /** Wakes the partition's writer to handle the requests that are flagged in these words. `first` is its writer unless it has moved. */
+  callWriter(first: number): void {
     const { words } = this.#memory
+    const writer = writerOfSlot(words, this.#slot, first)
     setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, this.#slot)
     Atomics.add(words, writerAt(writer) + WRITER_CONTROL_AT, 1)
     ring(words, writerAt(writer) + WRITER_DOORBELL_AT)

@@ -9,7 +9,6 @@ import {
   LANE_PARTITION_AT,
   LANE_RING_BYTES_AT,
   LANE_STATE_AT,
-  LANE_WRITER_AT,
   LANE_WRITTEN_AT,
   LANES_MAX,
   laneAt,
@@ -18,6 +17,7 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { writerOfLane } from '../../runtime/memory/writer-word.js'
 
 const LANES_PER_GROUP = 32
 const NO_LANES: readonly number[] = []
@@ -100,7 +100,7 @@ export class LaneTable {
   #read(lane: number): void {
     const { words } = this.#memory
     const at = laneAt(lane)
-    const isMine = Atomics.load(words, at + LANE_STATE_AT) === LANE_OPEN && words[at + LANE_WRITER_AT] === this.#writer
+    const isMine = Atomics.load(words, at + LANE_STATE_AT) === LANE_OPEN && writerOfLane(words, lane) === this.#writer
     const slot = isMine ? words[at + LANE_PARTITION_AT] : -1
     const before = this.#slotOf[lane]
     if (slot === before) return
@@ -120,7 +120,14 @@ export class LaneTable {
 }
 
 /** Returns all of the writer's open lanes. */
-export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES_MAX): number[] {
+export const openLanes = (memory: SharedMemory, writer: number, lanesMax = LANES_MAX): number[] =>
+  allOpenLanes(memory, lanesMax).filter((lane) => writerOfLane(memory.words, lane) === writer)
+
+/** Returns all open lanes to the partition. */
+export const lanesOfSlot = (memory: SharedMemory, slot: number): number[] =>
+  allOpenLanes(memory, LANES_MAX).filter((lane) => memory.words[laneAt(lane) + LANE_PARTITION_AT] === slot)
+
+function allOpenLanes(memory: SharedMemory, lanesMax: number): number[] {
   const lanes: number[] = []
   for (let lane = 0; lane < lanesMax; lane++) {
     const at = laneAt(lane)
@@ -128,7 +135,7 @@ export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES
     // Slots are claimed in ascending order, so stop at the first one that was never used. Check the state too, because a slot that is being
     // claimed for the first time also has incarnation 0.
     if (state === LANE_FREE && Atomics.load(memory.words, at + LANE_LIFE_AT) === 0) break
-    if (state === LANE_OPEN && memory.words[at + LANE_WRITER_AT] === writer) lanes.push(lane)
+    if (state === LANE_OPEN) lanes.push(lane)
   }
   return lanes
 }

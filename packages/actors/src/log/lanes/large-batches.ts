@@ -1,6 +1,6 @@
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { Region } from '@walrus-log/core'
-import { LANE_LIFE_AT, LANE_WRITTEN_AT, laneAt } from '../../runtime/memory/layout.js'
+import { LANE_LIFE_AT, LANE_PARTITION_AT, LANE_WRITTEN_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { simulation } from '../../runtime/simulation.js'
 
@@ -79,6 +79,20 @@ export class LargeBatches {
     const post: Post = { lane, life, number, done: true }
     this.#receive(post)
     this.#channel.postMessage(post)
+  }
+
+  /** For the writer: posts a partition's batches to its next writer. */
+  passOn(slot: number, writer: number): void {
+    for (const batch of this.#heldFor(slot)) postLargeBatch(this.#memory, writer, batch)
+  }
+
+  /** For the writer: drops the batches of a partition that belongs to another writer. */
+  drop(slot: number): void {
+    for (const { lane, life, number } of this.#heldFor(slot)) this.done(lane, life, number)
+  }
+
+  #heldFor(slot: number): LargeBatch[] {
+    return this.held.filter(({ lane }) => this.#memory.words[laneAt(lane) + LANE_PARTITION_AT] === slot)
   }
 
   /** The batches to pass to a restarted writer. */

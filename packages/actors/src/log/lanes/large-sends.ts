@@ -1,8 +1,9 @@
 import type { Region } from '@walrus-log/core'
 import { WalrusError } from '@walrus-log/core'
 import { markRun, unmarkRun } from '../../runtime/memory/held-runs.js'
-import { LANE_CLIENT_AT, LANE_LIFE_AT, laneAt } from '../../runtime/memory/layout.js'
+import { LANE_CLIENT_AT, LANE_LIFE_AT, LANE_PARTITION_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { loadWriterWord, nextWriterIn, writerIn } from '../../runtime/memory/writer-word.js'
 import type { BatchesInFlight } from './batches-in-flight.js'
 import { postLargeBatch } from './large-batches.js'
 import { OWN_MEMORY } from './record-lane.js'
@@ -79,8 +80,17 @@ export class LargeSends {
   #post(region: Region): void {
     const number = this.#inFlight.published
     this.#ownBatch = number
-    const life = this.#memory.words[laneAt(this.#lane) + LANE_LIFE_AT]
+    const { words } = this.#memory
+    const life = words[laneAt(this.#lane) + LANE_LIFE_AT]
+    const slot = words[laneAt(this.#lane) + LANE_PARTITION_AT]
     const memory = region.u8.buffer as unknown as SharedArrayBuffer
-    postLargeBatch(this.#memory, this.#writer, { lane: this.#lane, life, number, memory })
+    const batch = { lane: this.#lane, life, number, memory }
+    // A writer passes on the batches that were posted before it began a move. Later ones must also go to the next writer.
+    let word: number
+    do {
+      word = loadWriterWord(words, slot)
+      postLargeBatch(this.#memory, writerIn(word, this.#writer), batch)
+      if (nextWriterIn(word) >= 0) postLargeBatch(this.#memory, nextWriterIn(word), batch)
+    } while (loadWriterWord(words, slot) !== word)
   }
 }

@@ -21,16 +21,23 @@ import {
   LANE_WRITER_AT,
   LANES_MAX,
   laneAt,
+  READY_WORDS,
+  WRITER_DOORBELL_AT,
   WRITER_LANE_GROUPS_AT,
   WRITER_LANES_CHANGED_AT,
+  WRITER_READY_AT,
   writerAt,
 } from '../memory/layout.js'
 import type { SharedMemory } from '../memory/shared-memory.js'
+import { setBit } from '../memory/slot-bits.js'
+import { writerOfLane, writerOfSlot } from '../memory/writer-word.js'
+import { ring } from './doorbell.js'
 
 // Claims and releases lane slots, on the producer's thread. See `docs/internals/memory-model.md`.
 
 /** The two ends of a lane. */
 export interface LaneEnds {
+  /** The writer that opened the partition. */
   writer: number
   /** The partition's slot. */
   slot: number
@@ -85,11 +92,11 @@ export function claimLaneSlot(memory: SharedMemory, ends: LaneEnds, lanesMax = L
   if ((turn & 1) === 1) Atomics.compareExchange(words, at + LANE_TURN_AT, turn, turn + 1)
   memory.doubles[(at + LANE_PRODUCER_ID_AT) >>> 1] = ends.producerId
   Atomics.store(words, at + LANE_STATE_AT, LANE_OPEN)
-  notifyChanged(words, lane, ends.writer)
+  notifyChanged(words, lane, writerOfLane(words, lane))
   return lane
 }
 
-/** Releases a lane's slot and ring, if all its batches are settled. */
+/** Releases a lane's slot and ring, if all its batches are settled. `writer` is that of `LaneEnds`. */
 export function releaseLaneSlot({ words, chunks }: SharedMemory, lane: number, writer: number): void {
   const at = laneAt(lane)
   // If a permanently failed writer left batches behind, the lane stays allocated so that no other lane reuses their bytes.
@@ -97,9 +104,31 @@ export function releaseLaneSlot({ words, chunks }: SharedMemory, lane: number, w
   const bytes = words[at + LANE_RING_BYTES_AT] + words[at + LANE_ACKS_COUNT_AT] * ACK_NUMBERS * 8
   const ringAt = words[at + LANE_RING_AT]
   Atomics.store(words, at + LANE_STATE_AT, LANE_CLAIMED)
-  notifyChanged(words, lane, writer)
+  notifyChanged(words, lane, writerOfSlot(words, words[at + LANE_PARTITION_AT], writer))
   chunks.give(ringAt, bytes)
   Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
+}
+
+/** Makes the lane's current writer look at it. */
+export function callLaneWriter(words: Int32Array, lane: number): void {
+  const at = writerAt(writerOfLane(words, lane))
+  setBit(words, at + WRITER_READY_AT, lane)
+  ring(words, at + WRITER_DOORBELL_AT)
+}
+
+/** Tells a writer of open lanes that it has gained by a move, and makes it look at them. */
+export function announceLanes(words: Int32Array, lanes: readonly number[]): void {
+  for (const lane of lanes) {
+    notifyChanged(words, lane, writerOfLane(words, lane))
+    callLaneWriter(words, lane)
+  }
+}
+
+/** Makes a writer's threads reread all lanes that they have ever had. They are not told of lanes that close while a partition is elsewhere. */
+export function notifyAllChanged(words: Int32Array, writer: number): void {
+  for (let group = 0; group < READY_WORDS; group++)
+    if (Atomics.load(words, writerAt(writer) + WRITER_LANE_GROUPS_AT + group) !== 0)
+      notifyChanged(words, group * 32, writer)
 }
 
 /** Chooses the size of a lane's ring. Lower lane numbers are claimed first, so the number approximates how many lanes exist. */

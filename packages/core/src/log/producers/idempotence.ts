@@ -37,6 +37,15 @@ interface ProducerEntry {
   recent: number[]
 }
 
+/** A `ProducerTable` as plain data. Unlike a snapshot, it has the fences and all unacknowledged batches. */
+export interface ProducerTableState {
+  entries: Map<number, ProducerEntry>
+  hasBeenUsed: boolean
+  counts: Record<Kind, number>
+  clock: number
+  epochForgotten: number
+}
+
 /** The minimum number of recent batches remembered per producer, so that a retry learns its original offset. */
 export const RECENT_BATCHES = 16
 
@@ -83,6 +92,26 @@ export class ProducerTable {
   constructor(hasBeenUsed = false, limits: Record<Kind, number> = PRODUCERS_MAX) {
     this.#hasBeenUsed = hasBeenUsed
     this.#limits = limits
+  }
+
+  static adopt(state: ProducerTableState): ProducerTable {
+    const table = new ProducerTable(state.hasBeenUsed)
+    for (const [id, entry] of state.entries) table.#entries.set(id, entry)
+    Object.assign(table.#counts, state.counts)
+    table.#clock = state.clock
+    table.#epochForgotten = state.epochForgotten
+    return table
+  }
+
+  /** Returns the state for `adopt`. This object must not be used afterwards. */
+  handOver(): ProducerTableState {
+    return {
+      entries: this.#entries,
+      hasBeenUsed: this.#hasBeenUsed,
+      counts: this.#counts,
+      clock: this.#clock,
+      epochForgotten: this.#epochForgotten,
+    }
   }
 
   /** The highest epoch of any evicted name, or 0. An unknown producer with an epoch up to this one may have been fenced. */

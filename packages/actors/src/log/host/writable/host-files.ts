@@ -24,7 +24,8 @@ import { HostStore } from '../store/host-store.js'
 import { directoryOf, hasStore, type LogLocation } from '../store/store-opening.js'
 import { wakeAll } from '../wake-all.js'
 import { firstWriterAsStandIn } from './first-writer.js'
-import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
+import { OpenPartitions } from './open-partitions.js'
+import { startSupervisedWriter } from './writer-set.js'
 
 /** The locked directory, and the threads that work on it. Invariant: `lock` is held as long as any of them may write. */
 export interface HostFiles {
