@@ -1,4 +1,4 @@
-import { checkOptions } from '@walrus-log/core'
+import { checkOptions, usableCores } from '@walrus-log/core'
 import type { LogEvent } from '../log/common/events.js'
 import { type LogOptions, logOptions } from '../log/common/options.js'
 import { inNoContext } from '../runtime/async-context.js'
@@ -42,12 +42,18 @@ const openOptions = z.later(() =>
   }),
 )
 
+/** With 64 cores this is the largest arena: enough for two threads on each core that each write to as many partitions as there are cores. */
+const LANE_BYTES_PER_CORE = 16 * 1024 * 1024
+const LANE_CORES_MAX = 64
+
 export type FilledOpenOptions = z.Filled<typeof openOptions>
 
 export function checkOpenOptions(options: OpenOptions): FilledOpenOptions {
   const filled = checkOptions(openOptions(), options)
   // The owner receives all records on one thread, so more writers would add little but syncs.
   if (filled.shared !== false && options?.writerThreadsMax === undefined) filled.writerThreadsMax = 1
+  if (options?.laneBytesMax === undefined)
+    filled.laneBytesMax = Math.max(filled.laneBytesMax, Math.min(usableCores(), LANE_CORES_MAX) * LANE_BYTES_PER_CORE)
   const { store } = filled
   if (typeof store !== 'object' || typeof store?.credentials !== 'function') return filled
   // It would otherwise run for ever in the async context of the request that opened the log.

@@ -149,7 +149,7 @@ describe('threads attached to a log', () => {
     const freeBytes = chunks.free()
     // Together these threads need more slots than exist.
     for (const name of [0, 1]) {
-      const thread = new TestThread('attached', { handle: walrus.handle(), name, holds: 110 })
+      const thread = new TestThread('attached', { handle: walrus.handle(), name, holds: 440 })
       thread.post({ do: 'send forever', topic: 't' })
       expect(await thread.next()).toBe('sending')
       await thread.worker.terminate()
@@ -157,7 +157,7 @@ describe('threads attached to a log', () => {
       expect(chunks.free()).toBe(freeBytes)
     }
     expect(warned.mock.calls[0][0]).toMatch(
-      /of 128 slots for threads of the log are in use; the largest user is thread [1-9]/,
+      /of 512 slots for threads of the log are in use; the largest user is thread [1-9]/,
     )
     expect(await usedOf(walrus, 'actor_threads')).toBe(1)
   })

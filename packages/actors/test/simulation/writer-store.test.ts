@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
 import { pretendWorkerThread } from '../support/interleave.js'
-import { runWriterStory, type StoryShape } from './writer-story.js'
+import { MOVED, runWriterStory, type StoryShape } from './writer-story.js'
 
 const SHAPE: StoryShape = {
   partitions: 3,
@@ -27,5 +27,12 @@ describe("partitions with durability 'store', on a failing disk and a slow store
     const usual = { from: 1, seeds: 20, only: 'writer-store' }
     const { failed } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])
+  })
+
+  it('do so while partitions move between two writers', async () => {
+    const usual = { from: 1, seeds: 15, only: 'writer-store' }
+    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    expect(failed).toEqual([])
+    if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })
 })

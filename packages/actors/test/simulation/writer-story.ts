@@ -5,9 +5,7 @@ import type { PartitionPlace } from '#actors/log/client/place.js'
 import { LEVEL_DISK, LEVEL_OS } from '#actors/log/common/durability.js'
 import { SharedPartition } from '#actors/log/common/shared-partition.js'
 import { acknowledgeLastCommit } from '#actors/log/write/last-acknowledgements.js'
-import { WRITER_ATTENTION_AT, WRITER_CONTROL_AT, writerAt } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
-import { setBit } from '#actors/runtime/memory/slot-bits.js'
 import { performance } from '#actors/runtime/timers.js'
 import { chooseFaults, countFaults, type TortureCounts, type Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
@@ -34,6 +32,8 @@ export interface StoryShape {
   roundShare: number
   /** The fraction of steps that run the store thread. Required for `'store'`. */
   storeShare?: number
+  /** The fraction of steps in which the host works on a move between two writers. Without it, there is one writer. */
+  moveShare?: number
   optionsOf?: (random: Random) => TurnsOptions
 }
 
@@ -123,8 +123,9 @@ class WriterStory {
   recoveries = 0
   /** The number of partitions that still had records in the write-ahead log when the power failed. */
   replays = 0
+  moves = 0
   readonly #shape: StoryShape
-  readonly #options: TurnsOptions | undefined
+  readonly #options: TurnsOptions
   readonly #random: Random
   readonly #clock: StoryClock
   readonly #partitions: PartitionStory[]
@@ -139,7 +140,7 @@ class WriterStory {
 
   constructor(disk: SimulatedDisk, random: Random, clock: StoryClock, shape: StoryShape) {
     this.#shape = shape
-    this.#options = shape.optionsOf?.(random)
+    this.#options = { ...shape.optionsOf?.(random), writers: shape.moveShare === undefined ? 1 : 2 }
     this.disk = disk
     this.#random = random
     this.#clock = clock
@@ -221,6 +222,7 @@ class WriterStory {
     const { disk } = this
     if (this.#shape.roundShare > 0 && this.#random() < this.#shape.roundShare) return this.#round()
     if (this.#isStoresTurn()) return this.#stepStore()
+    if (this.#shape.moveShare !== undefined && this.#random() < this.#shape.moveShare) return this.#stepMove()
     const chance = this.#random() * 100
     if (chance < 35) this.#send()
     else if (chance < 60) this.#turn('writer')
@@ -251,6 +253,35 @@ class WriterStory {
     else this.#store.setPatient(chance < 0.98)
   }
 
+  #stepMove(): void {
+    const threads = this.#threads
+    if (!threads.isMoving) return threads.beginMove(this.#any(this.#partitions).slot)
+    const chance = this.#random()
+    if (chance < 0.04) {
+      // Most steps of a move make no disk call, so a writer also dies between its turns.
+      threads.die(this.#anyWriter())
+      threads.succeed()
+    } else if (chance < 0.1) this.#settleWithoutHost()
+    else {
+      threads.continueMove()
+      this.#turn(chance < 0.7 ? 'writer' : 'sync')
+    }
+  }
+
+  /** However far a move has come, the writers settle every batch while the host is blocked. */
+  #settleWithoutHost(): void {
+    this.#threads.settle()
+    if (this.#shape.storeShare !== undefined) {
+      this.#store.commit()
+      this.#threads.settle()
+    }
+    this.#requireSettled()
+  }
+
+  #anyWriter(): number {
+    return this.#shape.moveShare === undefined ? 0 : this.#any(this.#threads.writers)
+  }
+
   #round(): void {
     for (const partition of this.#partitions) if (this.#random() < 0.8) this.#send(partition)
     this.#turn('writer')
@@ -272,22 +303,23 @@ class WriterStory {
   }
 
   #turn(side: 'writer' | 'sync'): void {
-    this.disk.meanwhile = { calls: 0, action: () => this.#between(side) }
-    this.#sleeper.sleepDuring(() => this.#threads.turn(side))
+    const writer = this.#anyWriter()
+    this.disk.meanwhile = { calls: 0, action: () => this.#between(side, writer) }
+    this.#sleeper.sleepDuring(() => this.#threads.turn(side, writer))
     this.disk.meanwhile = undefined
     if (this.disk.isDead) this.#recover()
     else this.#sleeper.requireRung()
   }
 
   /** Runs before each disk call of one side. It may kill the threads or inject a concurrent action. */
-  #between(side: 'writer' | 'sync'): void {
+  #between(side: 'writer' | 'sync', writer: number): void {
     if (this.#plannedFailure !== undefined && --this.#plannedFailure.calls < 0) return this.#threads.die()
     if (this.#isStoresTurn()) this.#stepStore()
     const chance = this.#random()
     if (chance < 0.1) this.#send()
     else if (chance < 0.2) this.#collect()
-    else if (chance < 0.3 && side === 'writer') this.disk.calmly(() => this.#threads.turn('sync'))
-    this.disk.meanwhile = { calls: 0, action: () => this.#between(side) }
+    else if (chance < 0.3 && side === 'writer') this.disk.calmly(() => this.#threads.turn('sync', writer))
+    this.disk.meanwhile = { calls: 0, action: () => this.#between(side, writer) }
   }
 
   /** Recovers from the death of the threads or the process. */
@@ -310,6 +342,7 @@ class WriterStory {
       this.#noteDropped(partition)
       partition.forgetOffsets()
     }
+    this.moves += this.#threads.moves
     this.#threads.end()
     this.#client.close()
     if (end === 'killed') this.disk.restart()
@@ -341,14 +374,16 @@ class WriterStory {
   /** Closes the log, checks that every batch is settled, and reopens it. */
   #close(): void {
     this.#isClosing = true
-    this.disk.meanwhile = { calls: 0, action: () => this.#between('writer') }
+    this.disk.meanwhile = { calls: 0, action: () => this.#between('writer', 0) }
     const isClosed = this.#threads.stop()
     this.disk.meanwhile = undefined
     this.#isClosing = false
     if (!isClosed) return this.#recover()
     if (this.#shape.storeShare !== undefined) {
       if (this.#random() < 0.7) this.#store.commit()
-      acknowledgeLastCommit(this.#threads.memory, 0, this.#threads.assignments.values())
+      const threads = this.#threads
+      for (const assignment of threads.assignments.values())
+        acknowledgeLastCommit(threads.memory, threads.writerOf(assignment.slot), [assignment])
     }
     this.#requireSettled()
     this.#endProcess('killed')
@@ -361,11 +396,9 @@ class WriterStory {
   }
 
   #wantRoll(): void {
-    const { words } = this.#threads.memory
-    const { slot } = this.#any(this.#partitions)
-    new SharedPartition(this.#threads.memory, slot).setRollWanted()
-    setBit(words, writerAt(0) + WRITER_ATTENTION_AT, slot)
-    Atomics.add(words, writerAt(0) + WRITER_CONTROL_AT, 1)
+    const shared = new SharedPartition(this.#threads.memory, this.#any(this.#partitions).slot)
+    shared.setRollWanted()
+    shared.callWriter(0)
   }
 
   /** Reads and checks all visible records. */
@@ -441,6 +474,7 @@ class WriterStory {
     this.#plannedFailure = undefined
     disk.bytesFree = Number.POSITIVE_INFINITY
     disk.rates.clear()
+    this.#threads.endMove()
     for (let rounds = 0; rounds < 3; rounds++) {
       this.#settle()
       this.#clock.nowMs += 20_000
@@ -457,6 +491,9 @@ class WriterStory {
 
 /** The key under which the fault counts record partitions whose write-ahead log was replayed after a power failure. */
 export const REPLAYED = 'partition replayed'
+
+/** The key under which they record the partitions that moved to another writer. */
+export const MOVED = 'partition moved'
 
 /** Runs the story of one seed, and throws if a guarantee is violated. */
 export function runWriterStory(shape: StoryShape, seed: number, counts: TortureCounts, trace?: Trace): void {
@@ -480,5 +517,6 @@ export function runWriterStory(shape: StoryShape, seed: number, counts: TortureC
     counts.recoveries += story.recoveries
     countFaults(disk, counts)
     counts.faults.set(REPLAYED, (counts.faults.get(REPLAYED) ?? 0) + story.replays)
+    if (story.moves > 0) counts.faults.set(MOVED, (counts.faults.get(MOVED) ?? 0) + story.moves)
   }
 }

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below } from '../../../core/test/support/random.js'
 import { pretendWorkerThread } from '../support/interleave.js'
-import { REPLAYED, runWriterStory, type StoryShape } from './writer-story.js'
+import { MOVED, REPLAYED, runWriterStory, type StoryShape } from './writer-story.js'
 
 const SHAPE: StoryShape = {
   partitions: 6,
@@ -33,5 +33,12 @@ describe('partitions that share a write-ahead log, on a disk that fails, fills u
     expect(failed).toEqual([])
     // A run with a single seed may never replay the write-ahead log.
     if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(REPLAYED)).toBeGreaterThan(counts.seeds / 2)
+  })
+
+  it('do so while partitions move between two writers', async () => {
+    const usual = { from: 1, seeds: 15, only: 'writer-wal' }
+    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    expect(failed).toEqual([])
+    if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })
 })

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { pretendWorkerThread } from '../support/interleave.js'
-import { runWriterStory, type StoryShape } from './writer-story.js'
+import { MOVED, runWriterStory, type StoryShape } from './writer-story.js'
 
 const SHAPE: StoryShape = {
   partitions: 2,
@@ -28,5 +28,12 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
 
   it('never run a sync turn inside the one that the writer waits for', () => {
     expect(() => runWriterStory(SHAPE, 338_826_900, newCounts())).not.toThrow()
+  })
+
+  it('do so while partitions move between two writers', async () => {
+    const usual = { from: 1, seeds: 30, only: 'writer' }
+    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    expect(failed).toEqual([])
+    if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })
 })

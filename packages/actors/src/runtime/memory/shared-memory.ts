@@ -3,6 +3,7 @@ import { allocateMapped, allocateShared, Region, WalrusError, type WasmMemory } 
 import { Arena } from './arena.js'
 import {
   CONTROL_WORDS,
+  HEADER_CLIENTS_AT,
   HEADER_MAGIC_AT,
   HEADER_SCRATCH_AT,
   HEADER_STATE_AT,
@@ -71,6 +72,11 @@ export class SharedMemory {
 
   get isClosed(): boolean {
     return Atomics.load(this.words, HEADER_STATE_AT) === STATE_CLOSED
+  }
+
+  /** No client slot from this number on has ever been open. */
+  get clientsUsed(): number {
+    return Atomics.load(this.words, HEADER_CLIENTS_AT)
   }
 
   /** Whether the log writes to an object store. */

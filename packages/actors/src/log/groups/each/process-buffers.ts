@@ -9,7 +9,6 @@ import {
   CLIENT_LIFE_AT,
   CLIENT_OPEN,
   CLIENT_STATE_AT,
-  CLIENTS_MAX,
   clientAt,
 } from '../../../runtime/memory/layout.js'
 import { simulation } from '../../../runtime/simulation.js'
@@ -61,8 +60,8 @@ export class ConsumerBuffers {
     this.#publish(consumers)
     const all = { bytes: 0, partitions: 0 }
     for (const { memory } of logs.keys()) {
-      const { words } = memory
-      for (let client = 0; client < CLIENTS_MAX; client++) {
+      const { words, clientsUsed } = memory
+      for (let client = 0; client < clientsUsed; client++) {
         const at = clientAt(client)
         if (words[at + CLIENT_STATE_AT] !== CLIENT_OPEN) continue
         if (Atomics.load(words, at + CLIENT_BUFFERED_LIFE_AT) !== words[at + CLIENT_LIFE_AT]) continue

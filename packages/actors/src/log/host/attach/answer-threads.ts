@@ -27,7 +27,7 @@ export function answerAttachedThreads(client: LogClient, host: LogHost): void {
     void freeHeldRuns(memory, number, () => answers?.isRunning('fetch') === true)
   })
   const taken = (): number[] =>
-    Array.from({ length: CLIENTS_MAX }, (_, number) => clientAt(number)).filter(
+    Array.from({ length: memory.clientsUsed }, (_, number) => clientAt(number)).filter(
       (at) => Atomics.load(memory.words, at + CLIENT_STATE_AT) !== CLIENT_FREE,
     )
   const gauge = poolsOf(memory).add({
@@ -46,7 +46,7 @@ export function answerAttachedThreads(client: LogClient, host: LogHost): void {
       const attached = Atomics.load(memory.words, HEADER_ATTACH_SIGNAL_AT)
       if (attached !== attachSeen) {
         attachSeen = attached
-        for (let number = HOST_CLIENT + 1; number < CLIENTS_MAX; number++) syncClient(number)
+        for (let number = HOST_CLIENT + 1; number < memory.clientsUsed; number++) syncClient(number)
         gauge.check()
       }
       for (const [number, attached] of clients) {
