@@ -3,6 +3,7 @@ import { Walrus } from '#actors/index.js'
 import { measured } from '../../../core/test/support/measured.js'
 import { type CallKind, Faults } from './faults.js'
 import { openLog, othersAsleep, readValues, sendAll, TestThread, temporaryDirectory } from './fixture.js'
+import { MovableLog } from './movable-log.js'
 
 const faults = new Faults()
 const KIB = 1024
@@ -141,9 +142,11 @@ describe('with a stalled disk', () => {
   })
 
   test('a partition on another writer is not delayed', async () => {
-    const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, writerThreadsMax: 2 })
+    const log = await MovableLog.open(undefined, { fileSystem: Faults.fileSystem })
+    const { walrus } = log
     const slow = await walrus.topic<string>('slow', { codec: 'utf8' })
     const fast = await walrus.topic<string>('fast', { codec: 'utf8' })
+    await log.move('fast/0', 1)
     const producer = fast.producer()
     await producer.append('before')
     faults.block(['write'])

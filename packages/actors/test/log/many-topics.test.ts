@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { checkOpenOptions, type OpenOptions } from '#actors/walrus/open-options.js'
 import { openFilesBelow, openLog, readValues, temporaryDirectory } from './fixture.js'
+import { MovableLog } from './movable-log.js'
 import { writerThreads } from './writer-threads.js'
 
 test('many topics can be opened, written, read and closed within a small openFilesMax', async () => {
@@ -60,9 +61,11 @@ test('a shared log has one writer, unless it is given more', () => {
 })
 
 test('a topic with periodic syncs is not synced while it is idle', async () => {
-  const walrus = await openLog(temporaryDirectory(), { writerThreadsMax: 2 })
+  const log = await MovableLog.open()
+  const { walrus } = log
   const busy = await walrus.topic<string>('busy', { codec: 'utf8', durability: { everyMs: 1 } })
   const idle = await walrus.topic<string>('idle', { codec: 'utf8', durability: { everyMs: 1 } })
+  await log.move('idle/0', 1)
   await using producer = busy.producer()
   await using other = idle.producer()
   await other.append('once')

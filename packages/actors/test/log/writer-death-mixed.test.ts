@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { type Producer, type Topic, WalrusError } from '#actors/index.js'
+import type { Producer, Topic } from '#actors/index.js'
+import { WalrusError } from '../../../core/dist/errors.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { type Fault, Faults } from './faults.js'
 import { openLog, randomOf, temporaryDirectory } from './fixture.js'
+import { MovableLog } from './movable-log.js'
 
 // Kills the writer while it is handling both records from named producers and batches that are too large for a lane.
 
@@ -140,17 +142,20 @@ async function expectNamesKnown(topic: Topic<Uint8Array>, senders: Sender[]): Pr
   }
 }
 
-async function dieWith(fault: Fault, durability: 'os' | 'disk'): Promise<void> {
+async function dieWith(fault: Fault, durability: 'os' | 'disk', isMoving = false): Promise<void> {
   const directory = temporaryDirectory()
   const random = randomOf(`mixed ${JSON.stringify(fault)}`)
   const options = { laneBytesMax: LANE_BYTES_MAX, durability, fileSystem: Faults.fileSystem, writerThreadsMax: 1 }
-  // With durability 'disk', the other partition has its own writer, which survives.
-  let walrus = await openLog(directory, { ...options, writerThreadsMax: durability === 'os' ? 1 : 2 })
+  const log = await MovableLog.open(directory, options)
+  let { walrus } = log
   let topic = await walrus.topic<Uint8Array>('t', { partitions: PARTITIONS, segmentBytes: 4 * LARGE_BYTES })
+  // With durability 'disk', the other partition has its own writer, which survives.
+  if (durability === 'disk' || isMoving) await log.move('t/1', 1)
   const senders = sendersOf()
   const producers = await Promise.all(senders.map((sender) => opened(topic, sender)))
   faults.inject(fault)
-  await Promise.all(senders.map((sender, index) => work(producers[index], sender, random)))
+  const working = Promise.all(senders.map((sender, index) => work(producers[index], sender, random)))
+  await (isMoving ? log.moveDuring(working) : working)
   faults.heal()
   expect(faults.fired).toBeGreaterThan(0)
   if (fault.action !== 'throw') expect(senders.flatMap(({ refused }) => [...refused])).toEqual([])
@@ -176,6 +181,10 @@ describe('with named producers and large batches in flight, no record is lost, d
       const at = Math.floor(randomOf(`death ${durability} ${when}`)() * 20) + 1
       await dieWith({ action: 'exit 1', at, when, times: 3, roles: ['writer'] }, durability)
     },
+  )
+
+  test.each(['os', 'disk'] as const)('when a writer exits while the partitions move (durability %s)', (durability) =>
+    dieWith({ action: 'exit 1', at: 30, roles: ['writer'] }, durability, true),
   )
 
   test('when the writer throws an unexpected error', async () => {

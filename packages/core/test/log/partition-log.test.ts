@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import { SEGMENT_HEADER_BYTES } from '#core/format/layout.js'
 import { OFFSET_MAX, PREALLOCATE_BYTES_MIN } from '#core/limits.js'
+import { PartitionLog } from '#core/log/partition-log.js'
 import { IndexBuilder } from '#core/segment/index-builder.js'
 import { scanSegment } from '#core/segment/scan.js'
 import { loadIndex, type RolledSegment, readSegmentHeader, sealSegment } from '#core/segment/seal.js'
@@ -18,6 +19,7 @@ import {
   readValues,
   refusal,
   reopenedValues,
+  START_MS,
   textBatch,
 } from '../support/partition.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -46,6 +48,23 @@ function indexByScan(directory: string, base: number) {
 const reopened = (directory: string): string[] => reopenedValues(directory).map((value) => value.replaceAll('.', ''))
 
 describe('a partition log', () => {
+  it('continues after a handover with its index and its producers', () => {
+    const directory = temporaryDirectory()
+    const before = openPartition(directory, { producersSince: 0 })
+    before.producers.fence(9, 3)
+    for (const value of values(3)) append(before, value.padEnd(50_000, '.'))
+    const state = structuredClone(before.handOver())
+    const rolled: RolledSegment[] = []
+    const options = { directory, partition: 0, segmentBytes: 1 << 20, segmentEntries: 100, now: () => START_MS }
+    const log = PartitionLog.adopt({ ...options, fs: new NodeFileSystem(), recovery: 'strict', onRolled: (one) => rolled.push(one) }, state)
+    expect([log.producers.epochOf(9), log.leaseEpoch]).toEqual([3, before.leaseEpoch])
+    expect(append(log, 'v3')).toBe(3)
+    log.roll()
+    log.close()
+    expect(rolled[0].index).toEqual(indexByScan(directory, 0))
+    expect(reopened(directory)).toEqual(values(4))
+  })
+
   it("zero-fills blocks ahead of small synced writes, in proportion to the segment's size", () => {
     const directory = temporaryDirectory()
     const name = path.join(directory, segmentFileName(0))
