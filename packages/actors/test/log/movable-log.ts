@@ -57,7 +57,9 @@ export class MovableLog {
       while (!isOver) {
         const turn = new Promise((resolve) => setImmediate(resolve))
         const from = [...this.writers.all]
-        await Promise.all(from.map((one) => this.#move([...one.assignments.keys()], one, (one.writer + 1) % writerCount)))
+        await Promise.all(
+          from.map((one) => this.#move([...one.assignments.keys()], one, (one.writer + 1) % writerCount)),
+        )
         await turn
       }
     }

@@ -5,15 +5,7 @@ import { loadWriterWord, nextWriterIn, writerOfSlot } from '#actors/runtime/memo
 import { timesOf } from '../../../core/test/support/stride.js'
 import { EVENTUALLY, until } from '../../../core/test/support/waiting.js'
 import { Faults } from './faults.js'
-import {
-  errorOf,
-  openFilesBelow,
-  openLog,
-  readValues,
-  TestThread,
-  temporaryDirectory,
-  workerUrl,
-} from './fixture.js'
+import { errorOf, openFilesBelow, openLog, readValues, TestThread, temporaryDirectory, workerUrl } from './fixture.js'
 import { MovableLog } from './movable-log.js'
 
 const faults = new Faults()
@@ -27,7 +19,11 @@ async function sendUntil(log: MovableLog, topic: Topic<string>, isEnough: () => 
   const senders = [0, 1].flatMap((partition) =>
     [undefined, `named-${partition}`].map((producerId) => {
       const name = producerId ?? `anonymous-${partition}`
-      return { name, partition, thread: new TestThread('numbered-sender', { handle, name, partition, producerId, stop }) }
+      return {
+        name,
+        partition,
+        thread: new TestThread('numbered-sender', { handle, name, partition, producerId, stop }),
+      }
     }),
   )
   await Promise.all(senders.map(({ thread }) => thread.next()))
@@ -209,7 +205,8 @@ test('the writers together stay within openFilesMax', { tags: 'linux' }, async (
   const directory = temporaryDirectory()
   const log = await MovableLog.open(directory, { openFilesMax: 36 })
   const topic = await log.walrus.topic<string>('t', { ...UTF8, partitions: 40 })
-  const appendToAll = () => Promise.all(topic.offsets().map((_, partition) => topic.producer({ partition }).append('a')))
+  const appendToAll = () =>
+    Promise.all(topic.offsets().map((_, partition) => topic.producer({ partition }).append('a')))
   const segmentCount = (): number => openFilesBelow(directory)!.filter((file) => file.endsWith('.log')).length
   await appendToAll()
   // A third is for the writers, and the rest for their sync threads.

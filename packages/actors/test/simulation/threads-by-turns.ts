@@ -325,7 +325,8 @@ export class ThreadsByTurns {
     if (this.#pairs.length === 1) this.#disk.restart()
     else this.#disk.callsLeft = Number.POSITIVE_INFINITY
     this.restarts++
-    for (const writer of this.writers) if (writer === dead || this.#pairs[writer].writer.isStopping) this.#restart(writer)
+    for (const writer of this.writers)
+      if (writer === dead || this.#pairs[writer].writer.isStopping) this.#restart(writer)
   }
 
   #restart(writer: number): void {

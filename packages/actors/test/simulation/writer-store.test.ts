@@ -31,7 +31,9 @@ describe("partitions with durability 'store', on a failing disk and a slow store
 
   it('do so while partitions move between two writers', async () => {
     const usual = { from: 1, seeds: 15, only: 'writer-store' }
-    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    const { failed, counts } = await runSeeds(usual, (...story) =>
+      runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story),
+    )
     expect(failed).toEqual([])
     if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })

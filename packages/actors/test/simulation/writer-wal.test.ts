@@ -37,7 +37,9 @@ describe('partitions that share a write-ahead log, on a disk that fails, fills u
 
   it('do so while partitions move between two writers', async () => {
     const usual = { from: 1, seeds: 15, only: 'writer-wal' }
-    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    const { failed, counts } = await runSeeds(usual, (...story) =>
+      runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story),
+    )
     expect(failed).toEqual([])
     if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })

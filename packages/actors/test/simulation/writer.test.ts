@@ -32,7 +32,9 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
 
   it('do so while partitions move between two writers', async () => {
     const usual = { from: 1, seeds: 30, only: 'writer' }
-    const { failed, counts } = await runSeeds(usual, (...story) => runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story))
+    const { failed, counts } = await runSeeds(usual, (...story) =>
+      runWriterStory({ ...SHAPE, moveShare: 0.4 }, ...story),
+    )
     expect(failed).toEqual([])
     if (hasEnoughSeeds(counts, usual.seeds)) expect(counts.faults.get(MOVED)).toBeGreaterThan(counts.seeds)
   })

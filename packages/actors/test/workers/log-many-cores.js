@@ -14,7 +14,10 @@ const { Walrus } = await import('#actors/index.js')
 /** @type {string[]} */
 const warnings = []
 // On a few real cores, hundreds of threads can seem blocked. Only the warnings about limits count.
-process.on('warning', (warning) => 'code' in warning && warning.code === 'WALRUS_POOL' && warnings.push(warning.message))
+process.on(
+  'warning',
+  (warning) => 'code' in warning && warning.code === 'WALRUS_POOL' && warnings.push(warning.message),
+)
 const walrus = await Walrus.open(directory, { shared })
 /** @param {string} name */
 const topicOf = (name) => walrus.topic(name, { codec: 'json', partitions: cores })

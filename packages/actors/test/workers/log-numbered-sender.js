@@ -4,7 +4,9 @@ import { Walrus } from '#actors/index.js'
 
 // Sends numbered records to one partition until `stop` is set, and reports their count once all are acknowledged.
 
-const { handle, name, partition, producerId, stop } = workerData
+const { handle, name, partition, producerId } = workerData
+/** @type {Int32Array} */
+const stop = workerData.stop
 const walrus = await Walrus.attach(handle)
 const producer = (await walrus.topic('t')).producer({ partition, producerId })
 await producer.ready()

@@ -1,4 +1,4 @@
-import { loadTicket, replayWal } from '@walrus-log/core'
+import { type Durability, loadTicket, replayWal } from '@walrus-log/core'
 import { expect, onTestFinished } from 'vitest'
 import type { ControlCalls } from '#actors/log/client/calls.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
@@ -27,13 +27,19 @@ export class ManyPartitions {
   readonly senders = SLOTS.map((slot) => new Sender(`${slot}`, slot + 1, () => {}))
   nowMs = 1000
 
-  constructor({ filesMax = 100, watermarks = '/dev/null', level = LEVEL_DISK } = {}) {
+  constructor({
+    filesMax = 100,
+    watermarks = '/dev/null',
+    level = LEVEL_DISK,
+    durability = 'disk' as Durability,
+    writers = 1,
+  } = {}) {
     const memory = SharedMemory.allocate(4 * 1024 * 1024)
     const number = claimClient(memory)
     openClient(memory, number)
     const client = new LogClient(memory, number, {} as ControlCalls)
     const restoreNow = replace(performance, 'now', () => this.nowMs)
-    this.threads = new ThreadsByTurns(memory, this.disk, { filesMax })
+    this.threads = new ThreadsByTurns(memory, this.disk, { filesMax, writers })
     onTestFinished(() => {
       restoreNow()
       this.threads.end()
@@ -47,7 +53,7 @@ export class ManyPartitions {
         topic: `t${slot}`,
         segmentBytes: 64 * 1024,
         segmentEntries: 50,
-        durability: 'disk',
+        durability,
         recovery: 'strict',
         watermark: { file: watermarks, at: 64 * (slot + 1), synced: 0, key: `0${slot + 1}`, opening: 1 },
       } as const

@@ -8,7 +8,11 @@ const KIB = 1024
 
 describe("a writer's meter", () => {
   /** Runs a pass each millisecond for `ms`, and returns the reports. The shares say how much of that time goes where. */
-  function reportsOf(bytesBySlot: number[], shares: { write: number; ownSync?: number; syncThreads?: number }, ms = 100) {
+  function reportsOf(
+    bytesBySlot: number[],
+    shares: { write: number; ownSync?: number; syncThreads?: number },
+    ms = 100,
+  ) {
     let nowMs = 0
     const meter = new LoadMeter(() => 2 * nowMs * (shares.syncThreads ?? 0))
     const reports: WriterLoad[] = []
@@ -80,7 +84,11 @@ describe('the plan for a busy writer', () => {
   test('comes to rest under any steady load, and starts few threads however often the load changes', () => {
     const random = randomOf('move plan')
     for (let story = 0; story < 200; story++) {
-      const [partitionCount, busyMax, writersMax] = [2 + below(random, 200), 1 + below(random, 12), 2 + below(random, 63)]
+      const [partitionCount, busyMax, writersMax] = [
+        2 + below(random, 200),
+        1 + below(random, 12),
+        2 + below(random, 63),
+      ]
       const writers = [new Set(Array(partitionCount).keys())]
       for (let change = 0; change < 20; change++) {
         const demands = new Map(Array.from({ length: busyMax }, () => [below(random, partitionCount), 0.15 + random()]))

@@ -56,7 +56,10 @@ describe('a partition log', () => {
     const state = structuredClone(before.handOver())
     const rolled: RolledSegment[] = []
     const options = { directory, partition: 0, segmentBytes: 1 << 20, segmentEntries: 100, now: () => START_MS }
-    const log = PartitionLog.adopt({ ...options, fs: new NodeFileSystem(), recovery: 'strict', onRolled: (one) => rolled.push(one) }, state)
+    const log = PartitionLog.adopt(
+      { ...options, fs: new NodeFileSystem(), recovery: 'strict', onRolled: (one) => rolled.push(one) },
+      state,
+    )
     expect([log.producers.epochOf(9), log.leaseEpoch]).toEqual([3, before.leaseEpoch])
     expect(append(log, 'v3')).toBe(3)
     log.roll()

@@ -12,6 +12,7 @@ import { DueQueue } from '../../runtime/memory/due-queue.js'
 import { HEADER_SEALED_SIGNAL_AT, SEALED_BITS_AT } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SlotBits } from '../../runtime/memory/slot-bits.js'
+import { writerOfSlot } from '../../runtime/memory/writer-word.js'
 import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { WriterEvent } from '../common/events.js'
@@ -303,8 +304,9 @@ export class Maintenance {
     watched.retainDueMs = Math.min(watched.retainDueMs, performance.now() + pauseMs)
   }
 
-  #reportFailure({ topic, place: { partition, writer } }: Watched, error: Error): void {
-    this.#onEvent({ type: 'maintenance-failed', writer, topic, partition, error })
+  #reportFailure({ topic, place }: Watched, error: Error): void {
+    const writer = writerOfSlot(this.#memory.words, place.slot, place.writer)
+    this.#onEvent({ type: 'maintenance-failed', writer, topic, partition: place.partition, error })
   }
 
   async #run(watched: Watched): Promise<void> {
