@@ -68,17 +68,10 @@ describe('a log with actors', () => {
     expect(others).toEqual([])
     expect(own).toMatchObject({ path: '/log', address: named.address })
     const alive = { state: 'running', mailbox: 0, stashed: 0, restarts: 0, busyMs: expect.any(Number) }
-    const writer = (number: number, handled: number) => ({
-      ...alive,
-      path: `/$log/writer-${number}`,
-      thread: -1,
-      handled,
-      children: [{ ...alive, path: `/$log/writer-${number}/sync-0`, name: 'sync-0', children: [] }],
-    })
+    const syncs = ['sync-0', 'sync-1'].map((name) => ({ ...alive, path: `/$log/writer-0/${name}`, name, children: [] }))
     expect(log).toMatchObject({ ...alive, path: '/$log', name: '$log', thread: 0 })
     expect(log.children).toMatchObject([
-      writer(0, 2),
-      writer(1, 2),
+      { ...alive, path: '/$log/writer-0', thread: -1, handled: 4, children: syncs },
       { ...alive, path: '/$log/reader-pool', handled: snapshot.log?.readerPool.done, children: [] },
     ])
     for (const { busyMs } of log.children) expect(busyMs).toBeGreaterThan(0)

@@ -15,7 +15,7 @@ import { type OtherWriter, planMove } from '../../write/move-plan.js'
 import { SupervisedWriter } from '../../write/supervised-writer.js'
 import type { StartWriter } from '../../write/writer-threads.js'
 
-/** After a report, the other writers are watched for this share of its period, within these bounds. */
+/** After a report, the other writers are watched for this share of its period, up to a limit. */
 const WATCH_SHARE = 1 / 2
 const WATCH_MS_MAX = 200
 
@@ -128,7 +128,9 @@ export class WriterSet {
     engaged.add(from)
     const others = await this.#watchOthers(Math.min(load.periodMs * WATCH_SHARE, WATCH_MS_MAX))
     const partitions = load.partitions.filter(({ slot }) => this.#mayMove(slot, from))
-    const plan = planMove({ ...load, partitions }, from.load, others, this.#mayStart)
+    // A further thread would probably fail like the last one, for example at the system's limit on threads.
+    const mayStart = this.#mayStart && !this.all.some(({ hasFailed }) => hasFailed)
+    const plan = planMove({ ...load, partitions }, from.load, others, mayStart)
     if (plan !== undefined) {
       const to = plan.writer === undefined ? this.start() : this.all[plan.writer]
       engaged.add(to)
