@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { LoadMeter, PERIOD_MS_MIN, type WriterLoad } from '#actors/log/write/load-meter.js'
-import { planMove } from '#actors/log/write/move-plan.js'
+import { type OtherWriter, planMove } from '#actors/log/write/move-plan.js'
 import { below } from '../../../core/test/support/random.js'
 import { randomOf } from '../support/random.js'
 
@@ -59,26 +59,33 @@ describe('the plan for a busy writer', () => {
     share: shares.reduce((sum, share) => sum + share),
     partitions: shares.map((share, slot) => ({ slot, share })),
   })
+  const around = (others: OtherWriter[], mayStart: boolean) => ({ others, mayStart, hasSpareCore: true })
   const EVEN = [0.25, 0.25, 0.25, 0.25]
 
   test('gives half of the load to a new thread', () => {
-    expect(planMove(loadOf(EVEN), 4, [], true)).toEqual({ writer: undefined, slots: [0, 1] })
+    expect(planMove(loadOf(EVEN), 4, around([], true))).toEqual({ writer: undefined, slots: [0, 1] })
+  })
+
+  test('starts no thread for a short burst if all cores are in use', () => {
+    const full = { others: [], mayStart: true, hasSpareCore: false }
+    expect(planMove(loadOf(EVEN), 4, full)).toBeUndefined()
+    expect(planMove(loadOf(EVEN, 160), 4, full)).toEqual({ writer: undefined, slots: [0, 1] })
   })
 
   test('prefers an idle writer to a new thread', () => {
-    expect(planMove(loadOf(EVEN), 4, [{ writer: 1, share: 0, partitionCount: 9 }], true)?.writer).toBe(1)
+    expect(planMove(loadOf(EVEN), 4, around([{ writer: 1, share: 0, partitionCount: 9 }], true))?.writer).toBe(1)
   })
 
   test('at the limit, uses a writer with time to spare, but only once the load has lasted', () => {
     const others = [{ writer: 1, share: 0.5, partitionCount: 2 }]
-    expect(planMove(loadOf(EVEN), 4, others, false)).toBeUndefined()
-    expect(planMove(loadOf(EVEN, 320), 4, others, false)).toEqual({ writer: 1, slots: [0] })
-    expect(planMove(loadOf(EVEN, 320), 4, [{ ...others[0], share: 0.9 }], false)).toBeUndefined()
+    expect(planMove(loadOf(EVEN), 4, around(others, false))).toBeUndefined()
+    expect(planMove(loadOf(EVEN, 320), 4, around(others, false))).toEqual({ writer: 1, slots: [0] })
+    expect(planMove(loadOf(EVEN, 320), 4, around([{ ...others[0], share: 0.9 }], false))).toBeUndefined()
   })
 
   test('takes a busy partition away from idle ones, and then leaves it', () => {
-    expect(planMove(loadOf([0.98, 0.02]), 64, [], true)).toEqual({ writer: undefined, slots: [0] })
-    expect(planMove(loadOf([1]), 2, [{ writer: 0, share: 0, partitionCount: 62 }], true)).toBeUndefined()
+    expect(planMove(loadOf([0.98, 0.02]), 64, around([], true))).toEqual({ writer: undefined, slots: [0] })
+    expect(planMove(loadOf([1]), 2, around([{ writer: 0, share: 0, partitionCount: 62 }], true))).toBeUndefined()
   })
 
   test('comes to rest under any steady load, and starts few threads however often the load changes', () => {
@@ -104,7 +111,11 @@ describe('the plan for a busy writer', () => {
           const others = writers
             .map((other, writer) => ({ writer, share: Math.min(demandOf(other), 1), partitionCount: other.size }))
             .filter(({ writer }) => writers[writer] !== slots)
-          const plan = planMove({ periodMs: 1280, share, partitions }, slots.size, others, writers.length < writersMax)
+          const plan = planMove(
+            { periodMs: 1280, share, partitions },
+            slots.size,
+            around(others, writers.length < writersMax),
+          )
           if (plan === undefined) return false
           const to = writers[plan.writer ?? writers.push(new Set()) - 1]
           for (const slot of plan.slots) if (slots.delete(slot)) to.add(slot)

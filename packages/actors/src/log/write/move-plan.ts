@@ -10,6 +10,14 @@ export interface OtherWriter {
   partitionCount: number
 }
 
+/** What the host has measured since the report. */
+export interface Surroundings {
+  others: readonly OtherWriter[]
+  /** Whether the limit allows another writer. */
+  mayStart: boolean
+  hasSpareCore: boolean
+}
+
 export interface MovePlan {
   /** Undefined for a new thread. */
   writer: number | undefined
@@ -20,8 +28,11 @@ export interface MovePlan {
 const IDLE_SHARE = 0.1
 /** A move must lower the higher of the two shares by this much, or the noise of the measurement would move partitions back and forth. */
 const GAIN_MIN = 0.15
-/** A writer that has work of its own gets more only after a period of this length. */
-const BALANCE_AFTER_MS = 150
+/**
+ * A load has lasted if it fills a period of this length. Only then does a writer get partitions although it has work of its own, or a thread
+ * start although all cores are in use. The start takes about 70 ms from those cores, which would only slow a short burst.
+ */
+const LASTING_MS = 150
 /** A partition needs two syncs to leave the write-ahead log, and the writer's other partitions wait for those. */
 const SLOTS_MAX = 32
 
@@ -34,12 +45,12 @@ const SLOTS_MAX = 32
 export function planMove(
   load: WriterLoad,
   partitionCount: number,
-  others: readonly OtherWriter[],
-  mayStart: boolean,
+  { others, mayStart, hasSpareCore }: Surroundings,
 ): MovePlan | undefined {
+  const hasLasted = load.periodMs >= LASTING_MS
   const [idle] = others.filter(({ share }) => share < IDLE_SHARE).sort((a, b) => a.partitionCount - b.partitionCount)
-  const [leastBusy] = load.periodMs < BALANCE_AFTER_MS ? [] : [...others].sort((a, b) => a.share - b.share)
-  const fresh = mayStart ? { writer: undefined, share: 0, partitionCount: 0 } : undefined
+  const [leastBusy] = hasLasted ? [...others].sort((a, b) => a.share - b.share) : []
+  const fresh = mayStart && (hasSpareCore || hasLasted) ? { writer: undefined, share: 0, partitionCount: 0 } : undefined
   const target = idle ?? fresh ?? leastBusy
   if (target === undefined || load.partitions.length === 0) return undefined
   const wanted = (load.share - target.share) / 2

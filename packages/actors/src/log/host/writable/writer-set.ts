@@ -1,3 +1,4 @@
+import { usableCores } from '@walrus-log/core'
 import { isSleeping } from '../../../runtime/lanes/doorbell.js'
 import {
   COUNTER_BUSY_MS,
@@ -11,13 +12,15 @@ import { performance, setTimeout } from '../../../runtime/timers.js'
 import type { PartitionPlace } from '../../client/place.js'
 import type { FilledLogOptions } from '../../common/options.js'
 import { syncBusyMsOf, type WriterLoad } from '../../write/load-meter.js'
-import { type OtherWriter, planMove } from '../../write/move-plan.js'
+import { planMove, type Surroundings } from '../../write/move-plan.js'
 import { SupervisedWriter } from '../../write/supervised-writer.js'
 import type { StartWriter } from '../../write/writer-threads.js'
 
-/** After a report, the other writers are watched for this share of its period, up to a limit. */
+/** After a report, the process and the other writers are watched for this share of its period, up to a limit. */
 const WATCH_SHARE = 1 / 2
 const WATCH_MS_MAX = 200
+/** A core is spare if the process leaves this much of one unused. */
+const SPARE_CORES_MIN = 0.5
 
 /**
  * The segment writers of an open log. There is one at first. A writer that stays busy reports it, and gives partitions to another one.
@@ -126,11 +129,11 @@ export class WriterSet {
     const engaged = this.#engaged
     if (engaged.has(from)) return
     engaged.add(from)
-    const others = await this.#watchOthers(Math.min(load.periodMs * WATCH_SHARE, WATCH_MS_MAX))
+    const watched = await this.#watch(Math.min(load.periodMs * WATCH_SHARE, WATCH_MS_MAX))
     const partitions = load.partitions.filter(({ slot }) => this.#mayMove(slot, from))
     // A further thread would probably fail like the last one, for example at the system's limit on threads.
     const mayStart = this.#mayStart && !this.all.some(({ hasFailed }) => hasFailed)
-    const plan = planMove({ ...load, partitions }, from.load, others, mayStart)
+    const plan = planMove({ ...load, partitions }, from.load, { ...watched, mayStart })
     if (plan !== undefined) {
       const to = plan.writer === undefined ? this.start() : this.all[plan.writer]
       engaged.add(to)
@@ -140,8 +143,8 @@ export class WriterSet {
     engaged.delete(from)
   }
 
-  /** Measures how busy the writers are that could take partitions. */
-  async #watchOthers(watchMs: number): Promise<OtherWriter[]> {
+  /** Measures how busy the process is, and the writers that could take partitions. */
+  async #watch(watchMs: number): Promise<Omit<Surroundings, 'mayStart'>> {
     const { words, doubles } = this.#memory
     const isFree = (writer: SupervisedWriter): boolean =>
       !writer.hasFailed && !writer.isRestarting && !this.#engaged.has(writer)
@@ -150,11 +153,12 @@ export class WriterSet {
       syncBusyMsOf(doubles, writer) / SYNC_THREADS_MAX,
     ]
     const before = new Map(this.all.filter(isFree).map((other) => [other, busyMsOf(other.writer)]))
-    if (before.size === 0) return []
+    const usageBefore = process.cpuUsage()
     const beganMs = performance.now()
     await new Promise((resolve) => setTimeout(resolve, watchMs).unref())
     const elapsedMs = performance.now() - beganMs
-    return [...before]
+    const { user, system } = process.cpuUsage(usageBefore)
+    const others = [...before]
       .filter(([other]) => isFree(other))
       .map(([{ writer, load }, [ownBefore, syncsBefore]]) => {
         const [own, syncs] = busyMsOf(writer)
@@ -163,6 +167,7 @@ export class WriterSet {
         const share = isInLongPass ? 1 : Math.max(own - ownBefore, syncs - syncsBefore) / elapsedMs
         return { writer, share, partitionCount: load }
       })
+    return { others, hasSpareCore: usableCores() - (user + system) / 1000 / elapsedMs >= SPARE_CORES_MIN }
   }
 }
 
