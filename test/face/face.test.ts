@@ -1,6 +1,7 @@
 import { describe } from 'vitest'
 import { actorTests } from './actors.js'
 import { blockedTests } from './blocked.js'
+import { bufferTests } from './buffers.js'
 import { commandTests } from './command.js'
 import { deliveryTests } from './deliveries.js'
 import { groupAdminTests, groupCommandTests } from './group-admin.js'
@@ -31,6 +32,7 @@ function sharedTests(host: Host): void {
   describe('queues', () => queueTests(host))
   recordTests(host)
   retentionTests(host)
+  describe('buffers', () => bufferTests(host))
   groupTests(host)
   groupAdminTests(host)
   deliveryTests(host)
@@ -46,6 +48,7 @@ function sharedTests(host: Host): void {
 describe('the command with --cluster', () => commandTests(cluster))
 describe.each([log, shared, cluster])('with a $kind', sharedTests)
 describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
+describe('buffers in the test kit', () => bufferTests('test kit'))
 describe('queues in the test kit', () => queueTests('test kit'))
 
 describe.each([log, shared, cluster])('a blocked member with a $kind', blockedTests)

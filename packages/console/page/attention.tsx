@@ -74,7 +74,7 @@ function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
 }
 
 function* ofTopic(
-  { name: topic, letters, reminders, backlog, queue, groups = [], error }: TopicSummary,
+  { name: topic, letters, reminders, backlog, queue, buffer, groups = [], error }: TopicSummary,
   knowsMembers: boolean,
 ): Generator<Concern> {
   if (error !== undefined)
@@ -116,6 +116,16 @@ function* ofTopic(
       title,
       detail: 'No process runs these entities, or it cannot keep up.',
       link,
+    }
+  }
+  if (buffer !== undefined && buffer.fill >= 1) {
+    const { slowestGroup: group } = buffer
+    yield {
+      tone: 'warning',
+      icon: 'pause',
+      title: `${topic} is full`,
+      detail: `Appends are refused or wait, ${group === null ? 'and no group reads it' : `until ${group} catches up`}.`,
+      link: group === null ? href('details', { topic }) : href('group', { topic, group }),
     }
   }
   if (queue !== undefined) yield* ofQueue(queue)

@@ -173,6 +173,8 @@ export type BackendFailure =
   | 'not-leader'
   | 'out-of-range'
   | 'too-large'
+  /** The partition has reached its share of `bufferBytes`. Nothing was stored. */
+  | 'full'
   /** The producer has been fenced by a newer epoch. */
   | 'fenced'
   | 'out-of-sequence'
@@ -209,3 +211,7 @@ export class BackendError extends ExpectedError {
     this.field = options.field
   }
 }
+
+/** The message of the failure `full`. */
+export const BUFFER_FULL =
+  "the partition has reached its share of the topic's bufferBytes; retry once its groups have caught up"

@@ -14,6 +14,8 @@ const ERROR_CODES: Record<BackendFailure, ErrorCode> = {
   'not-leader': ErrorCode.NOT_LEADER_OR_FOLLOWER,
   'out-of-range': ErrorCode.OFFSET_OUT_OF_RANGE,
   'too-large': ErrorCode.MESSAGE_TOO_LARGE,
+  // Every client retries this code, and takes it to mean that nothing was stored.
+  full: ErrorCode.NOT_ENOUGH_REPLICAS,
   fenced: ErrorCode.INVALID_PRODUCER_EPOCH,
   'out-of-sequence': ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
   'unknown-producer': ErrorCode.UNKNOWN_PRODUCER_ID,

@@ -1,4 +1,4 @@
-import type { StoreCalls } from '../log/client/calls.js'
+import type { StoreCalls, TrimmedPartition, TrimRequest } from '../log/client/calls.js'
 import type { LogClient } from '../log/client/log-client.js'
 import type { TopicPlace } from '../log/client/place.js'
 import { SharedPartition } from '../log/common/shared-partition.js'
@@ -37,6 +37,19 @@ export class KitHost extends ForwardingHost implements StoreCalls {
     }
   }
 
+  /** Nothing polls in the kit, so every change of the log checks its buffers. */
+  protected override bufferPacing() {
+    return { clock: undefined, isRemote: false }
+  }
+
+  override trim(request: TrimRequest): Promise<TrimmedPartition[]> {
+    return super.trim(request).finally(() => this.buffers.watch?.checkAll())
+  }
+
+  override deleteTopic(name: string): Promise<void> {
+    return super.deleteTopic(name).finally(() => this.buffers.watch?.checkAll())
+  }
+
   async stored(): Promise<void> {}
 
   /** Counts a stored batch, as a segment writer does. */
@@ -45,5 +58,6 @@ export class KitHost extends ForwardingHost implements StoreCalls {
     doubles[COUNTERS_AT + COUNTER_RECORDS] += records
     doubles[COUNTERS_AT + COUNTER_BYTES] += bytes
     doubles[COUNTERS_AT + COUNTER_BATCHES]++
+    this.buffers.watch?.checkAll()
   }
 }

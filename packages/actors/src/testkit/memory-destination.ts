@@ -17,7 +17,7 @@ export function notInKitError(what: string): WalrusError {
 /** Connects one simulated process to a `MemoryLog`, which stands in for a cluster. */
 export function memoryDestination(log: MemoryLog): Destination {
   const groups = new MemoryGroups(log)
-  const scheduler = new Scheduler(memorySchedulerPort(log))
+  const scheduler = new Scheduler(memorySchedulerPort(log, groups.buffers))
   const queues = new MemoryQueues(log)
   const openProducer = (name: string, places: readonly DistantPartition[], epoch?: number): NamedProducer =>
     fenceProducer(
@@ -75,6 +75,7 @@ export function memoryDestination(log: MemoryLog): Destination {
     schedule: (request) => scheduler.handle(request),
     queue: (request) => queues.handle(request),
     transact: (request) => groups.transactions.commit(request),
+    checkBuffer: (topic, createdMs) => groups.buffers.check({ topic, createdMs }),
     scheduledCount: (topic, createdMs) => scheduler.count({ topic, createdMs }),
     scheduledRecords: (query) => scheduler.list(query),
     shortenCursors: async () => Number.MAX_SAFE_INTEGER,

@@ -22,6 +22,7 @@ import {
   MemberQuestions,
   type TopicConfig,
 } from '@walrus-log/core'
+import { BufferKeeper } from '../log/buffer/keeper.js'
 import type { Attendance, DistantMember } from '../log/common/destination.js'
 import { deletedTopicError } from '../log/common/errors.js'
 import { thisMachine } from '../log/common/machine.js'
@@ -72,6 +73,7 @@ class MemoryCursors implements Cursors {
  */
 export class MemoryGroups {
   readonly transactions: TransactionCoordinator
+  readonly buffers: BufferKeeper
   readonly questions = new MemberQuestions(thisMachine)
   readonly #log: MemoryLog
   readonly #cursors: MemoryCursors
@@ -84,7 +86,24 @@ export class MemoryGroups {
     // This reads the log synchronously, so the coordinator finds the transactions of earlier processes.
     void this.#cursors.catchUp()
     const writes = new CursorRounds(this.#cursors)
-    this.transactions = new TransactionCoordinator({ port: memoryTransactionPort(log), log: this.#cursors, writes })
+    this.buffers = new BufferKeeper(this.#cursors, {
+      clock: thisMachine,
+      trimsAtOnce: true,
+      configOf: async ({ topic, createdMs }) => log.find(topic, createdMs)?.config,
+      async free(key, before) {
+        const partition = log.partition(key)
+        if (before > partition.ends.first) partition.trim(before)
+        return partition.size.bytes
+      },
+      // Only a deletion can make it fail.
+      onFailed() {},
+    })
+    this.transactions = new TransactionCoordinator({
+      port: memoryTransactionPort(log),
+      log: this.#cursors,
+      writes,
+      requireRoom: (targets, waitMs) => this.buffers.requireRoom(targets, waitMs),
+    })
   }
 
   /** See `Destination.attend`. */

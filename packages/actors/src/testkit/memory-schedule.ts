@@ -1,15 +1,17 @@
 import { firstHistory, processWarning, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
+import type { BufferKeeper } from '../log/buffer/keeper.js'
 import type { ScheduleLog, SchedulerPort } from '../log/common/schedule.js'
 import { thisClock } from '../runtime/due-alarm.js'
 import type { MemoryLog } from './memory-log.js'
 import { fenceProducer } from './memory-partition.js'
 
 /** Lets the `Scheduler` of a host or node run on a `MemoryLog`. */
-export function memorySchedulerPort(log: MemoryLog): SchedulerPort {
+export function memorySchedulerPort(log: MemoryLog, buffers?: BufferKeeper): SchedulerPort {
   return {
     clock: thisClock,
     openLog: async () => openScheduleLog(log),
     configOf: async ({ topic, createdMs }) => log.find(topic, createdMs)?.config,
+    checkBuffer: async (target) => buffers?.check(target) ?? null,
     async openWriter({ topic, createdMs }, partition, name) {
       const place = { topic, createdMs, partition }
       const { id, epoch, lastSequences } = fenceProducer(name, [log.partition(place)])

@@ -1,4 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
+import { BUFFER_METRICS } from '../log/common/buffer-metrics.js'
 import { QUEUE_METRICS } from '../log/common/queue-stats.js'
 import { LOG_PATH } from '../log/common/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
@@ -78,6 +79,7 @@ export const METRICS: readonly Metric[] = [
     help: 'Records that retention or a trim removed before the group had handled them',
     isCounter: true,
   },
+  ...BUFFER_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
   ...QUEUE_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
 ]
 
@@ -151,6 +153,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
     add('walrus_group_dead_letters_total', deliveries?.deadLetters ?? 0, { topic, group })
     add('walrus_group_dropped_records_total', dropped, { topic, group })
   }
+  for (const { name, of } of BUFFER_METRICS) measured.set(name, snapshot.log?.buffers?.map(of) ?? [])
   for (const { name, of } of QUEUE_METRICS) measured.set(name, snapshot.log?.queues?.flatMap(of) ?? [])
   return measured
 }

@@ -54,6 +54,7 @@ export default function keptInFiles(data) {
     missing: () => [],
     ends,
     attend: async () => undefined,
+    checkBuffer: async () => null,
     leave: async () => {},
     groups: async () => [],
     shortenCursors: async () => 0,

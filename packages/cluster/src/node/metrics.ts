@@ -1,6 +1,7 @@
 // Collects a node's metrics (docs/reference/metrics.md).
 
 import { actorMetrics } from '@walrus-log/actors'
+import { BUFFER_METRICS } from '@walrus-log/actors/internal/log/common/buffer-metrics.js'
 import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
 import { measureQueues, QUEUE_METRICS } from '@walrus-log/actors/internal/log/common/queue-stats.js'
 import { measureDisk } from '@walrus-log/core'
@@ -60,6 +61,7 @@ export async function measureNode(measured: MetricSources): Promise<NodeMetric[]
     ofGroups,
     ofQueues,
     ofTransactions,
+    ofBuffers,
     ofRaft,
     ofMembers,
     ofDisk,
@@ -230,6 +232,11 @@ async function ofTransactions({ groups }: MetricSources): Promise<NodeMetric[]> 
   return [
     metric('walrus_transactions_stalled_seconds', 'Seconds that committed records have waited for a topic', values),
   ]
+}
+
+async function ofBuffers({ groups }: MetricSources): Promise<NodeMetric[]> {
+  const buffers = await groups.buffers()
+  return BUFFER_METRICS.map(({ name, help, of }) => metric(name, help, buffers.map(of)))
 }
 
 async function ofRaft({ status }: MetricSources): Promise<NodeMetric[]> {

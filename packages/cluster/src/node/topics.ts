@@ -212,23 +212,27 @@ export class Topics {
   /**
    * Makes all replicas drop the records below `before`, which the leader of that lease has committed. Resolves to false if the topic is
    * deleted or there is a later lease: each leader must know all trims from before its lease, and a rescue may have discarded the records.
+   * A trim that follows from the groups' cursors also names its coordinator's lease, because a successor may have placed a new group.
    */
-  async trim(partition: string, lease: number, before: number, signal?: AbortSignal): Promise<boolean> {
+  async trim(
+    partition: string,
+    lease: number,
+    before: number,
+    signal?: AbortSignal,
+    cursorsLease?: number,
+  ): Promise<boolean> {
     const { registers } = this.#metadata
-    const [key, next] = [trimmedKey(partition), leaseKey(partition, lease + 1)]
+    const key = trimmedKey(partition)
+    const leases = new Map([[partition, lease]])
+    if (cursorsLease !== undefined) leases.set(CURSORS_PARTITION, cursorsLease)
     while (this.#catalog.trimmed(partition) < before) {
-      const newest = this.#catalog.chains.get(partition)?.at(-1)
-      if (newest === undefined || newest.number > lease) return false
-      await this.#metadata.change(
-        {
-          expected: [
-            [key, registers.versionOf(key)],
-            [next, 0],
-          ],
-          set: [[key, before]],
-        },
-        signal,
-      )
+      const expected: [string, number][] = [[key, registers.versionOf(key)]]
+      for (const [leased, number] of leases) {
+        const newest = this.#catalog.chains.get(leased)?.at(-1)
+        if (newest === undefined || newest.number > number) return false
+        expected.push([leaseKey(leased, number + 1), 0])
+      }
+      await this.#metadata.change({ expected, set: [[key, before]] }, signal)
     }
     return true
   }
@@ -246,6 +250,8 @@ export class Topics {
       const refusal = featureRefusal(this.#catalog, feature as Feature)
       if (refusal !== undefined) throw new WalrusError('UNKNOWN_MESSAGE', refusal)
     }
+    // The group coordinator keeps the buffers. The caller then tries again.
+    if (entry.settings?.bufferBytes && !this.#catalog.topics.has(CURSOR_TOPIC)) return this.ensureCursors()
     if (before === 0) {
       // The cluster needs its internal topics, even if an earlier version let other topics take conflicting names.
       if (!isOwnTopic(topic)) checkNewTopicName(topic, this.#catalog.topics.keys())

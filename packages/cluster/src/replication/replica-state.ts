@@ -2,6 +2,7 @@
 
 import type { Lease, LeaseChain } from './lease.js'
 import type { ReplicaMessage } from './messages.js'
+import type { BufferRefusal } from './replica-buffer.js'
 import type { ReplicaLog } from './storage/replica-log.js'
 
 /** What a replica needs to know about a node. */
@@ -46,6 +47,8 @@ export interface ReplicaServices {
   trim?(before: number): void
   /** Requests the producer state from the object store, if there is one. `Replica.takeStoredProducers` gets the reply, unless it is lost. */
   fetchProducers?: ((offset: number) => void) | undefined
+  /** Call before a submission is written. For a full buffer, returns which of its new batches to refuse. */
+  bufferRefusal?(): BufferRefusal | undefined
   /** Logs a warning for the operator. */
   warn?(message: string): void
   random(): number

@@ -16,14 +16,24 @@ export interface Submission {
  * - `fenced`: the named producer was reopened, and this epoch is no longer accepted.
  * - `malformed`: the bytes are not the stated number of valid producer batches.
  * - `full`: a queue's disks are full. Clients of 0.7.0 take this for `not-holder`.
+ * - `buffer-full`: the partition has reached its limit under `bufferBytes`. Clients of 0.8.0 take this for `not-holder`.
  * - `unknown-producer`: the first batch of a Kafka producer is missing.
  *
  * After a refusal, the sender resends in order from its first uncommitted batch. The leader detects duplicates.
  */
-export type SubmissionRefusal = 'not-holder' | 'sequence' | 'fenced' | 'malformed' | 'full' | 'unknown-producer'
+export type SubmissionRefusal =
+  | 'not-holder'
+  | 'sequence'
+  | 'fenced'
+  | 'malformed'
+  | 'full'
+  | 'buffer-full'
+  | 'unknown-producer'
 
 /** A batch's offset, as `ProducerTable.check` reports it, or the reason for refusing it. */
-export type BatchOutcome = number | Extract<SubmissionRefusal, 'sequence' | 'fenced' | 'full' | 'unknown-producer'>
+export type BatchOutcome =
+  | number
+  | Extract<SubmissionRefusal, 'sequence' | 'fenced' | 'full' | 'buffer-full' | 'unknown-producer'>
 
 /** The reply to a submission: each batch's outcome, once all accepted batches are committed, or a refusal of the whole submission. */
 export type SubmissionReply = BatchOutcome[] | Extract<SubmissionRefusal, 'not-holder' | 'malformed'>

@@ -9,7 +9,9 @@ import { countFrom, parseCount, parseDurability } from './option-values.js'
 
 type Limit = number | 'none' | undefined
 
-export interface SettingFlags extends Omit<AlterOptions, 'retention' | 'localRetention' | 'segmentMs' | 'signal'> {
+export interface SettingFlags
+  extends Omit<AlterOptions, 'retention' | 'localRetention' | 'segmentMs' | 'bufferBytes' | 'signal'> {
+  bufferBytes?: Limit
   segmentMs?: Limit
   retentionMs?: Limit
   retentionBytes?: Limit
@@ -32,6 +34,11 @@ export function addSettingOptions(command: Command): Command {
     .option('--retention-records <number>', 'keep at least this many records of each partition, or none', parseLimit)
     .option('--local-retention-ms <ms>', 'with an object store: keep on the disk for this long, or none', parseLimit)
     .option('--local-retention-bytes <bytes>', 'with an object store: keep this much on the disk, or none', parseLimit)
+    .option(
+      '--buffer-bytes <bytes>',
+      'keep only unread records, and refuse appends beyond this size, or none',
+      parseLimit,
+    )
     .option('--segment-bytes <bytes>', 'roll a segment at this size', parseCount)
     .option('--segment-entries <number>', 'roll a segment after this many records', parseCount)
     .option('--segment-ms <ms>', 'roll a segment at this age, or none', parseLimit)
@@ -54,6 +61,7 @@ export function settingsOf(flags: SettingFlags): SettingChanges {
     segmentBytes,
     segmentEntries,
     segmentMs: flags.segmentMs === 'none' ? null : flags.segmentMs,
+    bufferBytes: flags.bufferBytes === 'none' ? null : flags.bufferBytes,
     compression,
     cleanup,
     deleteGraceMs,

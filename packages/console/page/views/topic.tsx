@@ -47,18 +47,31 @@ export function DetailsView({ topic = '' }: Params): JSX.Element {
       <Heading kind="Topic" title={topic} />
       <Tabs topic={topic} current="details" />
       <Await of={useCall('topic', { topic }, 5000)}>
-        {({ stats: { records, storedBytes, scheduled, partitions, groups }, config }) => (
+        {({ stats: { records, storedBytes, scheduled, buffer, partitions, groups }, config }) => (
           <>
             <Figures
               figures={[
                 ['Appends', rate(summary?.rate)],
                 ['Records', count(records)],
                 ['Stored', size(storedBytes)],
+                buffer && ['Buffer', `${Math.floor(100 * buffer.fill)}% of ${size(buffer.bytesMax)}`],
                 scheduled !== undefined && ['Scheduled', count(scheduled)],
               ]}
             />
             {config.owner === 'queue' && (
               <Note>These figures count jobs that are gone, and the queue's own entries.</Note>
+            )}
+            {buffer && (
+              <Note>
+                {buffer.slowestGroup === null ? (
+                  'This buffer frees nothing until a group reads it.'
+                ) : (
+                  <>
+                    This buffer frees what all groups have read. Its fullest partition waits for{' '}
+                    <Text text={buffer.slowestGroup} />.
+                  </>
+                )}
+              </Note>
             )}
             <Chart title="Appends per second" topic={topic} read={({ rate }) => rate} />
             <Card title="Groups">

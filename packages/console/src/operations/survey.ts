@@ -4,6 +4,7 @@
 // Invariant: `#entries` holds the topics of the last listing. An entry without `sampledMs` has never been sampled.
 
 import type {
+  BufferStats,
   DeadLetterList,
   GroupDescription,
   GroupMember,
@@ -36,6 +37,7 @@ export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 
   /** Records per second between the last two samples. */
   rate?: number | undefined
   groups?: GroupSummary[]
+  buffer?: BufferStats | undefined
   /** Unless `isComplete`, `pending` is an upper bound, and the other counts are lower bounds. */
   letters?: Pick<DeadLetterList, 'pending' | 'isComplete' | 'errors' | 'groups'>
   reminders?: {
@@ -178,7 +180,7 @@ export class Survey {
     const entryOf = (config: TopicConfig): Entry => {
       const { name, partitions, codec, createdMs, owner } = config
       const known = this.#entries.get(name)
-      if (known?.config.createdMs === createdMs) return known
+      if (known?.config.createdMs === createdMs) return Object.assign(known, { config })
       const kind = owner === 'events' ? 'entities' : owner === 'queue' ? 'queue' : 'topic'
       const summary: TopicSummary = { name, partitions, codec, kind }
       return { config, summary, counts: new Map(), forbidden: new Set(), countAfterMs: 0 }
@@ -246,6 +248,7 @@ export class Survey {
       entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
       const groups = await entry.topic.groups()
       await this.#noteGroups(entry, groups)
+      summary.buffer = entry.config.bufferBytes ? (await entry.topic.stats()).buffer : undefined
       summary.backlog = entry.hasInbox ? await backlogOf(this.#walrus, summary.name) : undefined
       if (summary.kind === 'queue') summary.queue = await queueOf(this.#walrus, summary.name)
       else await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
@@ -369,12 +372,13 @@ const longestBlocked = (members: readonly GroupMember[]): GroupMember | undefine
   members.filter(({ blockedMs }) => blockedMs).sort((one, other) => other.blockedMs! - one.blockedMs!)[0]
 
 function weightOf({ summary }: Entry): number {
-  const { name, kind, groups = [], rate = 0, letters, reminders, backlog, queue, error } = summary
+  const { name, kind, groups = [], rate = 0, letters, reminders, backlog, queue, buffer, error } = summary
   const isTroubled =
     error !== undefined ||
     letters?.pending ||
     reminders?.failing ||
     backlog ||
+    buffer?.bytes ||
     queue?.counts.waiting ||
     queue?.oldestRunning?.isOverlong ||
     groups.some(({ lag }) => lag > 0)

@@ -214,7 +214,7 @@ export class ConsumerGroup<Member extends GroupStart> {
         for (const cursor of cursors)
           if (!isGroupData(cursor)) this.#assignment!.skipGeneration(cursor.partition, cursor.generation)
       try {
-        await log.write(cursors, true)
+        await log.table.turns.place(change.topic, () => log.write(cursors, true))
         await log.catchUp()
       } finally {
         this.#isChanging = false
@@ -398,12 +398,17 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   async #persistGrants(grants: readonly Grant[]): Promise<void> {
-    const { log, key, endsOf, onMoved, dateMs } = this.#options
+    const { log, key } = this.#options
     // A member may leave during the write. Its starting position still applies to the group.
     const members = new Map(grants.map(({ member }) => [member, this.members.get(member)!]))
     // A former owner's transaction is either refused from now on, or has its cursor and its records in the log before the grant.
     for (const { partition, generation } of grants) log.table.noteGrant({ ...key, partition }, generation)
     await this.#options.settle?.(key.group)
+    await log.table.turns.place(key.topic, () => this.#place(grants, members))
+  }
+
+  async #place(grants: readonly Grant[], members: ReadonlyMap<number, Member>): Promise<void> {
+    const { log, key, endsOf, onMoved, dateMs } = this.#options
     await log.catchUp()
     const hasBegun = this.#hasBegun
     const tallies: NewEntry[] = []

@@ -1,6 +1,7 @@
 import { WalrusError } from '../errors.js'
 import { Region, readU64, writeU64 } from '../format/region.js'
 import { type Cursor, decodeMarks, encodeMarks } from './marks.js'
+import { TrimTurns } from './trim-turns.js'
 
 /** Identifies a group's cursor in one partition. A topic that is recreated under the same name has different keys. */
 export interface CursorKey {
@@ -211,6 +212,8 @@ const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 
  * and neither does a late commit by a former owner of the partition.
  */
 export class CursorTable {
+  /** All that write this table's cursors or trim by them share it. */
+  readonly turns = new TrimTurns()
   readonly #entries = new Map<string, CursorEntry>()
   /** The keys of `#entries`, by group. A single key is stored without a set, which would take 200 bytes. */
   readonly #keysByGroup = new Map<string, string | Set<string>>()

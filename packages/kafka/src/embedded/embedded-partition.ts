@@ -11,6 +11,7 @@ import {
 import {
   BackendError,
   type BackendPartition,
+  BUFFER_FULL,
   type KafkaProducer,
   type NewBatch,
   type PartitionOffsets,
@@ -51,6 +52,7 @@ export class EmbeddedPartition implements BackendPartition {
 
   async append(batches: readonly NewBatch[], producer?: KafkaProducer): Promise<number> {
     this.#requireUnowned()
+    if (this.#raw.credit.isUsedUp) throw new BackendError('full', BUFFER_FULL)
     if (producer !== undefined) this.#requireRecovery()
     let sequenceFirst = producer?.sequenceFirst ?? 0
     const appends = batches.map((batch) => {

@@ -2,6 +2,7 @@
 
 import { isGroupId, systemErrorCode, TRANSACTION_BYTES_MAX } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, KafkaProducer } from '../backend.js'
+import { BUFFER_FULL } from '../backend.js'
 import type { GroupStore, ProduceRefusal } from '../group-store.js'
 import {
   type Context,
@@ -171,6 +172,7 @@ class Produce {
     const before = await this.#stager
       .stage({ name, producerId, epoch }, sequenceFirst, copies, version >= BEGIN_VERSION_MIN)
       .catch((error) => {
+        if (systemErrorCode(error) === 'TOPIC_FULL') throw new PartitionRefusal('NOT_ENOUGH_REPLICAS', BUFFER_FULL)
         // An error without a code is a bug.
         if (systemErrorCode(error) === 'UNKNOWN') throw error
         throw new PartitionRefusal(

@@ -1,15 +1,20 @@
 // What a producer does when its lanes are full: it queues appends in call order, and makes `ready()` and `readySync()`
-// wait until there is room.
+// wait until there is room. If a buffer is full instead, the queued appends are refused once the host has confirmed it.
 
 import { isMainThread } from 'node:worker_threads'
 import { shown, WalrusError } from '@walrus-log/core'
 import type { Waiter } from '../../runtime/lanes/doorbell.js'
+import { HOST_CLIENT } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
 import { endTurn, nextTurn } from '../client/turn.js'
+import { type BufferFill, roomOf, topicFullError } from '../common/buffer.js'
 import { blockForRoom } from './blocking-backpressure.js'
 import type { ProducerName } from './producer-identity.js'
 import type { ProducerLanes } from './producer-lanes.js'
 import type { RecordWriter } from './record-writer.js'
+
+/** The longest pause before an append asks again whether a buffer is full. */
+const RECHECK_MS_MAX = 20
 
 interface QueuedAppend {
   /** Returns false if there is still no room. */
@@ -30,6 +35,10 @@ export class Backpressure {
   readonly #requireAccepting: () => void
   readonly #ready: (() => void)[] = []
   #queue: QueuedAppend[] | undefined
+  #isChecking = false
+  #rechecks = 0
+  /** Set only while the answer of `#checkBuffer` is applied. Returns the error for an append that can use only these partitions. */
+  #refusalOf: ((partitions: number[]) => unknown) | undefined
 
   /** `requireAccepting` throws if the producer will never accept another record. */
   constructor(client: LogClient, lanes: ProducerLanes, producer: Waiter, requireAccepting: () => void) {
@@ -61,6 +70,7 @@ export class Backpressure {
     if (isMainThread || this.#hasRoom) await nextTurn()
     while (!this.#hasRoom) {
       this.#requireAccepting()
+      this.#checkBuffer()
       await new Promise<void>((resolve) => {
         this.#ready.push(resolve)
         this.#client.doorbell.add(this.#producer)
@@ -81,7 +91,42 @@ export class Backpressure {
       return this.#hasRoom
     }
     const wanted = { hasRoom, lane: () => this.#records.fullLane }
-    return blockForRoom(this.#client, wanted, timeoutMs, this.#requireAccepting)
+    return blockForRoom(this.#client, wanted, timeoutMs, () => {
+      this.#requireAccepting()
+      // Only the host's thread renews a buffer's credit, so it would wait for itself.
+      const full = timeoutMs === undefined && this.#client.client === HOST_CLIENT && this.#records.fullPartitions
+      if (full) throw blockedHostError(this.#lanes.topic.topic, full[0])
+    })
+  }
+
+  /** If the last send lacked credit, asks the host, which renews the credit or confirms that the buffer is full. */
+  #checkBuffer(): void {
+    if (this.#isChecking || this.#records.fullPartitions === undefined) return
+    const { topic } = this.#lanes
+    const end = (): void => {
+      this.#isChecking = false
+      this.#client.doorbell.add(this.#producer)
+    }
+    const apply = (refusalOf: (partitions: number[]) => unknown): void => {
+      this.#refusalOf = refusalOf
+      this.#producer.poll()
+      this.#refusalOf = undefined
+      // Batches in flight may still have the credit. Asking again at once would keep them from settling.
+      if (this.#queue !== undefined && this.#records.fullPartitions !== undefined)
+        this.#client.machine.after(Math.min(this.#rechecks++, RECHECK_MS_MAX), end)
+      else end()
+    }
+    const isFull = (fill: BufferFill, partitions: number[]): boolean => partitions.every((at) => roomOf(fill, at) <= 0)
+    this.#isChecking = true
+    this.#client.writableControl.checkBuffer(topic).then(
+      (fill) =>
+        apply((partitions) =>
+          fill !== null && isFull(fill, partitions)
+            ? topicFullError(`${topic.topic}/${partitions[0]}`, fill.partitions[partitions[0]].slowestGroup)
+            : undefined,
+        ),
+      (error) => apply(() => error),
+    )
   }
 
   /** Wakes the callers of `ready()` if there is room, or if there never will be any. */
@@ -109,13 +154,18 @@ export class Backpressure {
     const { timeouts } = this.#lanes
     const mayFail = queue[0].timeoutCount !== timeouts.count || queue[0].signal?.aborted
     // An attempt may copy the value, which may be huge, and each further append causes a poll.
-    if (!mayFail && !this.#records.hasRoom && this.#lanes.hasUnsettled) return
+    if (!mayFail && !this.#records.hasRoom && this.#lanes.hasUnsettled && !this.#refusalOf) return this.#checkBuffer()
     let sent = 0
     for (const { send, reject, timeoutCount } of queue) {
       this.#records.checkPartition =
         timeoutCount === timeouts.count ? undefined : timeouts.requireNoneSince.bind(timeouts, timeoutCount)
       try {
-        if (!send()) break
+        if (!send()) {
+          const full = this.#refusalOf && this.#records.fullPartitions
+          const refusal = full && this.#refusalOf!(full)
+          if (refusal === undefined) break
+          reject(refusal)
+        }
       } catch (error) {
         reject(error)
       }
@@ -124,6 +174,7 @@ export class Backpressure {
     this.#records.checkPartition = undefined
     if (sent > 0) queue.splice(0, sent)
     if (queue.length === 0) this.#clearQueue()
+    else this.#checkBuffer()
   }
 
   /** Removes all queued appends. The caller rejects them. */
@@ -135,8 +186,14 @@ export class Backpressure {
 
   #clearQueue(): void {
     this.#queue = undefined
+    this.#rechecks = 0
     this.#records.hasQueuedAppends = false
   }
+}
+
+function blockedHostError(topic: string, partition: number): WalrusError {
+  const message = `${topic}/${partition} has reached its share of bufferBytes, and nothing is freed while the thread that opened the log is blocked; await ready() first`
+  return new WalrusError('TOPIC_FULL', message)
 }
 
 /** Checks and copies the argument of `appendBatch`, which its caller may change before the acknowledgement. */

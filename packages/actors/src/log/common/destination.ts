@@ -17,6 +17,7 @@ import type {
   TopicConfig,
   TopicRequest,
 } from '@walrus-log/core'
+import type { BufferFill } from './buffer.js'
 import type { SentClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
 import type { QueueRequest } from './queue.js'
@@ -259,6 +260,8 @@ export interface Destination {
    * @internal
    */
   queue(request: QueueRequest): Promise<unknown>
+  /** @internal See `BufferKeeper.check`. */
+  checkBuffer(topic: string, createdMs: number): Promise<BufferFill | null>
   /** Commits a transaction. */
   transact(request: TransactionRequest, beforeSend?: BeforeSend): Promise<TransactionReply>
   /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */

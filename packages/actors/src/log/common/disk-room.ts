@@ -23,7 +23,7 @@ export function noRoomError(topic: string, remedy: string): WalrusError {
 const ERRORS_MAX = 100
 
 /**
- * Whether a handler has failed because the log's disk is full, however the error is wrapped. That is no fault of its job or record. The `ENOSPC` of
+ * Whether a handler has failed because the log's disk or a buffer is full, however the error is wrapped. That is no fault of its job or record. The `ENOSPC` of
  * a handler's own file does not count, because that disk may be another. Never throws.
  */
 export function isLackOfRoom(thrown: unknown): boolean {
@@ -33,8 +33,8 @@ export function isLackOfRoom(thrown: unknown): boolean {
       // `error` and `suppressed` are those of a `SuppressedError`, which `await using` throws.
       const { name, code, cause, errors, error, suppressed } = (found[at] ?? {}) as Record<string, unknown>
       // The name also identifies an error from another copy of the package.
-      if (name === 'WalrusError' && (code === 'DISK_FULL' || (code === 'UNKNOWN_OUTCOME' && isDiskFull(cause))))
-        return true
+      const isFull = code === 'DISK_FULL' || code === 'TOPIC_FULL' || (code === 'UNKNOWN_OUTCOME' && isDiskFull(cause))
+      if (name === 'WalrusError' && isFull) return true
       for (const inner of [cause, error, suppressed, ...(Array.isArray(errors) ? errors.slice(0, ERRORS_MAX) : [])])
         if (inner !== undefined) found.push(inner)
     }

@@ -215,7 +215,7 @@ export type FilledLogOptions = z.Filled<typeof logOptions> & {
 }
 
 /** The features that wait until all processes of a shared log support them. */
-export type QueueFeature = 'queues' | 'revised-jobs'
+export type SharedFeature = 'queues' | 'revised-jobs' | 'buffers'
 
 export interface OwnedFiles {
   /** Replaces the directory's lock. */
@@ -227,7 +227,7 @@ export interface OwnedFiles {
   /** Whether the process that made earlier requests to a queue is still alive. */
   isAlive(process: number): boolean
   /** Called before the feature is recorded. Throws if a process lacks it, and otherwise keeps such processes out. */
-  beginFeature(feature: QueueFeature): void
+  beginFeature(feature: SharedFeature): void
   /** Set if the host's processes have kept the log open with its store. */
   resumption?: { isLastResort: boolean } | undefined
 }
@@ -266,7 +266,7 @@ export type TopicOptions = {
   durability?: Durability | undefined
   /**
    * A segment is rolled at this size, in bytes. Default: 512 MiB, or 128 MiB with a store. The default shrinks to a quarter of
-   * `retention.bytes` and to 1/32 of the disk, but not below 1 MiB.
+   * `retention.bytes` or of a partition's share of `bufferBytes`, and to 1/32 of the disk, but not below 1 MiB.
    */
   segmentBytes?: number | undefined
   /** A segment is rolled after this number of records. Default: 1,000,000. */
@@ -302,6 +302,12 @@ export type TopicOptions = {
    * one day.
    */
   deleteGraceMs?: number | undefined
+  /**
+   * Makes the topic a bounded buffer of this many bytes, divided evenly among its partitions. Records are removed once all of the topic's groups
+   * have committed them, and never before. While a partition is full, `append` rejects with `TOPIC_FULL`, and `send` returns false. It cannot be
+   * combined with `retention`, `localRetention` or compaction. `null` makes it an ordinary topic again. Default: none.
+   */
+  bufferBytes?: number | null | undefined
   /** The number of replicas in a cluster. A single-host log only records the number. Default: 3. */
   replicas?: number | undefined
   /**
@@ -338,6 +344,7 @@ const alterOptions = z.later(() =>
     compression: z.optional(z.enum(['none', 'lz4', 'zstd'])),
     cleanup: z.optional(z.enum(['delete', 'compact'])),
     deleteGraceMs: z.optional(z.whole(0)),
+    bufferBytes: z.optional(z.nullable(z.whole(1))),
     replicas: z.optional(z.whole(1, REPLICAS_MAX)),
     copies: z.optional(z.whole(1, REPLICAS_MAX)),
   }),

@@ -3,6 +3,7 @@
 import { type History, type PoolGauges, SCHEDULE_ID_LENGTH_MAX, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
 import type { DueClock } from '../../runtime/due-alarm.js'
+import type { BufferFill } from './buffer.js'
 import type { FreeBytes } from './disk-room.js'
 import type { LostRange } from './visit-values.js'
 
@@ -225,6 +226,8 @@ export interface SchedulerPort {
   /** The target's settings, or undefined if the topic has definitely been deleted. */
   configOf(target: ScheduleTarget): Promise<TopicConfig | undefined>
   openWriter(target: ScheduleTarget, partition: number, producerId: string): Promise<TargetWriter>
+  /** See `BufferKeeper.check`. Omitted if the log cannot have buffers. */
+  checkBuffer?(target: ScheduleTarget): Promise<BufferFill | null>
   /** The maximum number of open writers, if they hold resources. Idle writers are closed to stay within it. */
   readonly writersMax?: number | undefined
   readonly pools?: PoolGauges | undefined

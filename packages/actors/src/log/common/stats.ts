@@ -1,6 +1,7 @@
 // Statistics about a log's threads, groups and store.
 
 import type { PoolUsage } from '@walrus-log/core'
+import type { BufferStats } from './buffer.js'
 import type { JobState } from './queue.js'
 
 /** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
@@ -67,10 +68,18 @@ export interface LogSnapshot {
   groups: GroupLag[]
   /** The queues that are open, if there are any. One that fails, or does not answer within 2 s, is left out. */
   queues?: QueueStats[] | undefined
+  /** The open topics with `bufferBytes`, if there are any. One that cannot be measured is left out. */
+  buffers?: TopicBufferStats[] | undefined
   /** How full the log's bounded resources are. Each gives a warning at 80 %. */
   pools?: PoolUsage[] | undefined
   /** Set if the log has an object store. */
   store?: StoreStats | undefined
+}
+
+/** How full the named topic is. */
+export interface TopicBufferStats extends BufferStats {
+  /** The topic's name. */
+  topic: string
 }
 
 /** The state of a job queue. */

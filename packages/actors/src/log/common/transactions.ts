@@ -212,6 +212,9 @@ export interface TransactionPort {
   sooner?: ((bytes: number) => number) | undefined
 }
 
+/** See `BufferKeeper.requireRoom`. */
+export type RequireRoom = (targets: readonly PartitionKey[], waitMs: number) => Promise<void>
+
 export function tooLargeError(): WalrusError {
   const message = `a transaction can hold at most ${TRANSACTION_BYTES_MAX} bytes of records; split it, or store large values elsewhere`
   return new WalrusError('RECORD_TOO_LARGE', message)

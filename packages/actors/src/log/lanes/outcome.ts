@@ -8,6 +8,7 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
+import { topicFullError } from '../common/buffer.js'
 import { ownerTimeoutError, storeFencedError } from '../common/errors.js'
 import { readDenial } from '../common/shared-denials.js'
 
@@ -41,6 +42,8 @@ export type RefusalKind =
   | 'unknown-producer'
   /** A remote partition has lost records that the producer had relied on. An earlier attempt may have stored the batch. */
   | 'diverged'
+  /** A buffer's leader or owner has refused the batch until it timed out. */
+  | 'topic-full'
 
 const KINDS: readonly RefusalKind[] = [
   'write',
@@ -60,6 +63,7 @@ const KINDS: readonly RefusalKind[] = [
   'store-fenced',
   'unknown-producer',
   'diverged',
+  'topic-full',
 ]
 const KIND_BITS = 8
 const ATTEMPTS = { write: 'a write', sync: 'a sync', open: 'the start of a new segment' }
@@ -159,6 +163,7 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
     return timeoutError(where, errno, true, remedy)
   }
   if (kind === 'store-fenced') return storeFencedError()
+  if (kind === 'topic-full') return topicFullError(where)
   if (kind === 'diverged') {
     return new WalrusError(
       'LOG_DIVERGED',

@@ -60,7 +60,7 @@ export class RoomWait {
     this.#untilMs = Math.max(this.#untilMs, nowMs + pauseMs)
     if (nowMs - this.#warnedMs < WARNING_MS) return pauseMs
     this.#warnedMs = nowMs
-    const words = `the disk is full, so a worker of queue ${this.#service.place.config.name} postpones the jobs, dead letters and hooks that need room, which costs no attempt; free some space`
+    const words = `a topic with bufferBytes or the disk is full, so a worker of queue ${this.#service.place.config.name} postpones the jobs, dead letters and hooks that need room, which costs no attempt; free some space, or let that topic's groups catch up`
     emitWarning({ words, code: 'WALRUS_QUEUE_FULL' })
     return pauseMs
   }

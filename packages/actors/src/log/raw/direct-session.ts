@@ -91,7 +91,8 @@ export class DirectSession {
       void this.#owner.maybeMakeWay(fault).then(() => this.#owner.isClosing || this.#reply(frames.ACK, 0, id, outcome))
     }
     const onFailed = (error: unknown): void => {
-      if (!this.#owner.isClosing) this.#reply(frames.FAIL, Number(systemErrorCode(error) === 'NOT_CONNECTED'), id)
+      const isUntaken = ['NOT_CONNECTED', 'TOPIC_FULL'].includes(systemErrorCode(error))
+      if (!this.#owner.isClosing) this.#reply(frames.FAIL, Number(isUntaken), id)
     }
     served.append({ createdMs, partition, isFirst, isResent: false, batch }, onSettled, onFailed)
   }

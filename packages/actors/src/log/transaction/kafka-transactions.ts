@@ -22,6 +22,7 @@ import {
   type KafkaTransactionState,
   type ProduceRefusal,
   type ProducerEpoch,
+  type RequireRoom,
   type TargetedRecords,
   type TransactionPort,
   type TransactionRefusal,
@@ -42,6 +43,7 @@ const ABORT_RETRY_MS = 1000
 
 export interface KafkaTransactionsOptions {
   port: TransactionPort
+  requireRoom?: RequireRoom | undefined
   groups: Pick<KafkaGroups, 'refusals' | 'commitEntries'>
   log: Pick<Cursors, 'table' | 'catchUp'>
   open(): Promise<Ledger>
@@ -193,6 +195,7 @@ export class KafkaTransactions implements KafkaTransactionCalls {
       if (before < 0 || (behind > 0 && !hasBatch(name, key, before, count))) return 'sequence'
       if (behind === 0) {
         if (batches.reduce((bytes, { records }) => bytes + records.length, open.bytes) > BYTES_MAX) return 'size'
+        if (config.bufferBytes) await this.#options.requireRoom?.(batches, 0)
         if (port.freeBytes !== undefined) await ledger.requireDiskRoom(batches)
         const sequenceNext = kafkaSequenceAfter(sequence, count)
         this.#stage(ledger, name, batches, { sequenceNext, ...(isStored(config) && { isStored: true }) })

@@ -89,7 +89,7 @@ export class TransactionClient {
     else await this.#turn(queue, signal)
     try {
       signal?.throwIfAborted()
-      await this.#send(batches)
+      await this.#send(batches, signal)
     } finally {
       this.#count(queue, -1)
       while (queue.waiting.size > 0 && this.#hasRoom(queue)) queue.oldest.next().value!()
@@ -124,11 +124,23 @@ export class TransactionClient {
     })
   }
 
-  async #send(batches: TargetedRecords[]): Promise<void> {
+  async #send(batches: TargetedRecords[], signal: AbortSignal | undefined): Promise<void> {
     const sender = acquireSender(this.#client)
     try {
-      const request = { name: sender.name, number: sender.number++, dateMs: Date.now(), batches }
-      await this.#client.writableControl.transact({ ...request, source: null, cursors: [], awaitsRecords: true })
+      const request = { name: sender.name, number: sender.number++, batches, source: null, cursors: [] }
+      // The coordinator waits for a while before it reports a full buffer, so this needs no pause.
+      const mayWait = (error: unknown): boolean =>
+        systemErrorCode(error) === 'TOPIC_FULL' && !signal?.aborted && !this.#isClosed && !this.#client.isShuttingDown
+      const send = (): Promise<unknown> =>
+        this.#client.writableControl.transact({ ...request, dateMs: Date.now(), awaitsRecords: true })
+      for (;;) {
+        try {
+          await send()
+          break
+        } catch (error) {
+          if (!mayWait(error)) throw error
+        }
+      }
     } catch (error) {
       if (systemErrorCode(error) !== 'UNKNOWN_OUTCOME') releaseSender(this.#client, sender)
       rethrowCommitError(error)

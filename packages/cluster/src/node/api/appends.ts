@@ -1,5 +1,6 @@
 // Tracks the clients' appends that are in flight at this node's replicas, until they are answered or time out.
 
+import { topicFullError } from '@walrus-log/actors/internal/log/common/buffer.js'
 import { OpenRequests, WalrusError } from '@walrus-log/core'
 import type { BatchOutcome, SubmissionRefusal, SubmissionReply } from '../../replication/submission.js'
 
@@ -61,6 +62,7 @@ export function refusal(partition: string, refused: SubmissionRefusal): WalrusEr
     const message = `the disks of ${partition} are full, so the queue refuses jobs; free some space, then try again`
     return Object.assign(new WalrusError('DISK_FULL', message), { isRefusal: true })
   }
+  if (refused === 'buffer-full') return topicFullError(partition)
   if (refused === 'sequence' || refused === 'unknown-producer')
     return new WalrusError('OUT_OF_SEQUENCE', `earlier records have not reached ${partition}; send them first`)
   return new WalrusError('ASK_TIMEOUT', `this node is not the leader of ${partition} now; retry`)

@@ -1,6 +1,8 @@
 // Answers consumers' heartbeats and `GET` requests. Runs the group coordinator while this node leads the cursor partition.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
+import { BufferKeeper, type BufferKey, bufferStats } from '@walrus-log/actors/internal/log/buffer/keeper.js'
+import type { TopicBufferStats } from '@walrus-log/actors/internal/log/common/stats.js'
 import type {
   KafkaTerm,
   KafkaTransactionCalls,
@@ -45,13 +47,11 @@ import { useFeature } from '../features.js'
 import type { NodePhase, Part, PartDependencies } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
 import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, topicDeletedError } from '../topics.js'
-import type { ReadApi } from './reads.js'
+import { type NodeBufferOptions, nodeBufferPort } from './buffers.js'
 import { type NodeTransactionPort, retryUnlessRefused } from './transactions.js'
 
-export interface GroupApiOptions
-  extends PartDependencies<'catalog' | 'starts' | 'topics' | 'replicas' | 'majority' | 'pools'> {
+export interface GroupApiOptions extends NodeBufferOptions, PartDependencies<'starts' | 'replicas' | 'pools'> {
   hold: WriteHold
-  reads: ReadApi
   transactionPort: NodeTransactionPort
 }
 
@@ -67,6 +67,7 @@ interface Term {
   coordinator: GroupCoordinator
   kafka: KafkaTerm
   transactions: TransactionCoordinator
+  buffers: BufferKeeper
   /** By partition key. */
   members: Map<string, GetMember>
 }
@@ -105,6 +106,8 @@ export class GroupApi implements Part {
         await this.requireTransactions()
         return this.withTransactions(({ kafka }) => kafka.produce(...args))
       },
+      checkBuffer: (topic: string, createdMs: number) =>
+        this.#with(({ buffers }) => buffers.check({ topic, createdMs })),
       shortenCursors: () => this.#with(({ cursors }) => cursors.shorten()),
       rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
     }
@@ -140,6 +143,36 @@ export class GroupApi implements Part {
         return progress
       }),
     )
+  }
+
+  /** Frees what the groups have read, and returns how full each buffer is. Empty unless this node is the coordinator. */
+  async buffers(): Promise<TopicBufferStats[]> {
+    const checks = this.#bufferKeys().map(async (key) => {
+      const fill = await this.methods.checkBuffer(key.topic, key.createdMs)
+      return fill === null ? [] : [{ topic: key.topic, ...bufferStats(fill) }]
+    })
+    return (await Promise.all(checks)).flat()
+  }
+
+  #bufferKeys(): BufferKey[] {
+    const { catalog, node } = this.#options
+    if (!catalog.features.has('buffers') || catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
+    return [...catalog.topics].flatMap(([topic, { createdMs, settings }]) =>
+      settings?.bufferBytes ? { topic, createdMs } : [],
+    )
+  }
+
+  /** Kafka's clients and older ones never ask for room. */
+  #freeBuffers(): void {
+    const { tasks, majority } = this.#options
+    const keys = majority.isMissing ? [] : this.#bufferKeys()
+    if (keys.length === 0) return
+    void this.#term?.then(
+      ({ buffers }) => buffers.keepOnly(keys),
+      () => {},
+    )
+    for (const { topic, createdMs } of keys)
+      tasks.run(`freeing topic ${topic}`, () => this.methods.checkBuffer(topic, createdMs))
   }
 
   /** See `TransactionCoordinator.stalledMs`. Empty unless this node is the coordinator. */
@@ -182,6 +215,7 @@ export class GroupApi implements Part {
   /** Keeps a coordinator running if the cluster has had transactions, because committed ones must be applied even if no client calls. */
   tick(phase: NodePhase): void {
     const { catalog, node } = this.#options
+    if (phase === 'serving') this.#freeBuffers()
     if (phase !== 'serving' || this.#isResuming || !catalog.topics.has(STAGING_TOPIC)) return
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return
     this.#isResuming = true
@@ -367,14 +401,16 @@ export class GroupApi implements Part {
       settle,
       pools: this.#options.pools,
     })
+    const buffers = new BufferKeeper(cursors, nodeBufferPort(this.#options, lease.number))
     const transactions = new TransactionCoordinator({
+      requireRoom: (targets, waitMs) => buffers.requireRoom(targets, waitMs),
       port: this.#options.transactionPort,
       log: cursors,
       writes: kafka.writes,
       kafka,
     })
     const kafkaTerm = Object.assign(kafka, { transactions: transactions.kafka })
-    return { cursors, coordinator, kafka: kafkaTerm, transactions, members: new Map() }
+    return { cursors, coordinator, kafka: kafkaTerm, transactions, buffers, members: new Map() }
   }
 
   async #deadKeys(): Promise<(key: CursorKey) => boolean> {

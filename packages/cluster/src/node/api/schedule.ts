@@ -31,7 +31,7 @@ import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import { batchOf } from '../../replication/values.js'
 import { useFeature } from '../features.js'
 import type { Part, PartDependencies } from '../part.js'
-import { topicDeletedError } from '../topics.js'
+import { CURSORS_PARTITION, topicDeletedError } from '../topics.js'
 import { refusal } from './appends.js'
 import type { ProduceApi } from './produce.js'
 import type { ReadApi } from './reads.js'
@@ -43,6 +43,7 @@ export interface ScheduleApiOptions
   hold: WriteHold
   produce: ProduceApi
   reads: ReadApi
+  groupsAt: (node: number) => Pick<Remote<NodeCalls>, 'checkBuffer'>
   onFailed: (partition: string, message: string) => void
 }
 
@@ -141,6 +142,8 @@ export class ScheduleApi implements Part {
       openLog: () => this.#openLog(number),
       configOf: (target) => this.#configOf(target),
       openWriter: (target, index, producerId) => this.#openWriter(target, index, producerId),
+      checkBuffer: ({ topic, createdMs }) =>
+        this.#options.groupsAt(this.#leaderIdOf(CURSORS_PARTITION)).checkBuffer(topic, createdMs),
       onFailed: report,
       onJobsFound: () => this.#options.tasks.watch('recording the use of jobs', useFeature(this.#options, 'jobs')),
       pools: this.#options.pools,

@@ -58,6 +58,8 @@ export class TopicAdminApi implements Part {
         this.#trim(partition, before, by),
       ),
       offsetOfTime: (partition: string, timestampMs: number) => this.#offsetOfTime(partition, timestampMs),
+      freeBuffer: (partition: string, before: number, lease: number, cursorsLease: number) =>
+        this.#freeBuffer(partition, before, lease, cursorsLease),
       sizeOf: (partition: string) => this.#sizeOf(partition),
       histories: (topic: string, createdMs: number) => this.#histories(topic, createdMs),
     }
@@ -109,6 +111,22 @@ export class TopicAdminApi implements Part {
     const status = await this.#leaderStatus(partition)
     if (status.lease !== lease) throw refusal(partition, 'not-holder')
     await this.#trimChecked(partition, before, 'service', status)
+  }
+
+  async #freeBuffer(partition: string, before: number, lease: number, cursorsLease: number): Promise<number> {
+    const { catalog, topics, replicas, majority, hold } = this.#options
+    if (before > catalog.trimmed(partition)) {
+      const trim = hold.gated(async (_partition: string) => {
+        const { lease: newest, committed } = await this.#leaderStatus(partition)
+        return (
+          newest === lease && topics.trim(partition, lease, Math.min(before, committed), majority.signal, cursorsLease)
+        )
+      })
+      if (!(await trim(partition))) throw refusal(partition, 'not-holder')
+    }
+    const bytes = await (await replicas.existing(partition))?.ask.keptBytes()
+    if (bytes === undefined) throw refusal(partition, 'not-holder')
+    return bytes
   }
 
   async #trimChecked(

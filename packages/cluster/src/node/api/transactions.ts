@@ -38,7 +38,8 @@ const CALL_MS = 12_000
 /** Errors that a failover, a full mailbox or a deleted topic can cause. */
 const EXPECTED = /^(ASK_TIMEOUT|NOT_CONNECTED|NO_QUORUM|CLOSED|MAILBOX_FULL|ACTOR_\w+|PRODUCER_FENCED|UNKNOWN_TOPIC)$/
 /** Errors that repeating the call would not change. */
-const FINAL = /^(UNKNOWN_TOPIC|INVALID_ARGUMENT|RECORD_TOO_LARGE|RESOURCE_EXHAUSTED|UNKNOWN_MESSAGE|FORMAT_VERSION)$/
+const FINAL =
+  /^(UNKNOWN_TOPIC|INVALID_ARGUMENT|RECORD_TOO_LARGE|RESOURCE_EXHAUSTED|UNKNOWN_MESSAGE|FORMAT_VERSION|TOPIC_FULL)$/
 
 /** Makes the client repeat the call, unless it was refused. The coordinator recognizes a repeated commit. */
 export function retryUnlessRefused(cause: Error): never {

@@ -12,7 +12,7 @@ import {
   systemErrorCode,
   type Timer,
 } from '@walrus-log/core'
-import { BackendError, type KafkaProducer, type NewBatch } from '@walrus-log/kafka/internal/backend.js'
+import { BackendError, BUFFER_FULL, type KafkaProducer, type NewBatch } from '@walrus-log/kafka/internal/backend.js'
 import type { Machine } from '../../machine.js'
 import { proxyProducer } from '../../replication/producer-ids.js'
 import type { BatchOutcome } from '../../replication/submission.js'
@@ -107,7 +107,7 @@ export class OrderedAppends {
         const refusal = outcomes.find((outcome) => typeof outcome === 'string')
         if (refusal === undefined) this.#stored(append, outcomes as number[])
         else if (round !== this.#round) return
-        else if (append.isProxied) this.#retryLater(append)
+        else if (append.isProxied && !(isFirst && outcomes[0] === 'buffer-full')) this.#retryLater(append)
         else this.#fail(append, refusalOf(refusal))
       },
       (cause: Error) => {
@@ -184,6 +184,7 @@ const unknownOutcome = (reason: string): BackendError =>
 
 function refusalOf(refusal: Extract<BatchOutcome, string>): BackendError {
   if (refusal === 'fenced') return new BackendError('fenced', 'the producer has a newer epoch')
+  if (refusal === 'buffer-full') return new BackendError('full', BUFFER_FULL)
   if (refusal === 'full') return new BackendError('storage', "the queue's disks are full")
   if (refusal === 'sequence')
     return new BackendError('out-of-sequence', "the batch does not follow the producer's last one")

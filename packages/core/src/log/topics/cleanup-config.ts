@@ -31,6 +31,8 @@ export interface CleanupConfig {
   deleteGraceMs?: number
   /** The compression of sealed segments. Segments that are already compressed are not converted. */
   compression?: 'none' | Compression
+  /** Makes the topic a bounded buffer of this many bytes, which only its groups free. `null`: an ordinary topic. */
+  bufferBytes?: number | null
 }
 
 /** The longest delay that a Node timer supports. */
@@ -57,6 +59,7 @@ export function invalidCleanupField({
   cleanup,
   deleteGraceMs,
   compression,
+  bufferBytes,
 }: CleanupConfig): keyof CleanupConfig | undefined {
   if (cleanup !== undefined && cleanup !== 'delete' && cleanup !== 'compact') return 'cleanup'
   if (deleteGraceMs !== undefined && !isLimit(deleteGraceMs, 0)) return 'deleteGraceMs'
@@ -64,6 +67,7 @@ export function invalidCleanupField({
   if (retention !== undefined && !isRetention(retention, ['ms', 'bytes', 'records'])) return 'retention'
   if (localRetention !== undefined && !isRetention(localRetention, ['ms', 'bytes'])) return 'localRetention'
   if (segmentMs !== undefined && segmentMs !== null && !isLimit(segmentMs, 1, SEGMENT_MS_MAX)) return 'segmentMs'
+  if (bufferBytes !== undefined && bufferBytes !== null && !isLimit(bufferBytes, 1)) return 'bufferBytes'
   return undefined
 }
 

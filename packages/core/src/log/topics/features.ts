@@ -15,6 +15,7 @@ interface FeatureRow {
 /** The keys are part of the wire and disk formats. */
 export const FEATURES = {
   'added-partitions': { since: '0.4.0', what: 'added partitions' },
+  buffers: { since: '0.9.0', what: 'topics with bufferBytes', topic: '__cursors' },
   'deleted-groups': { since: '0.4.0', what: 'deleted groups', topic: '__cursors' },
   kafka: { since: '0.4.0', what: "Kafka's clients", topic: '__cursors' },
   scheduling: { since: '0.4.0', what: 'scheduled records', topic: '__walrus_scheduled' },

@@ -1,4 +1,4 @@
-// Space is freed in whole segments, so the default size of a segment shrinks to suit a small retention or a small disk.
+// Space is freed in whole segments, so the default size of a segment shrinks to suit a small retention, a small buffer or a small disk.
 
 import { SEGMENT_BYTES_DEFAULT, TRIMMED_REST_BYTES } from '../../limits.js'
 import { measureDiskSync } from '../../storage/disk-space.js'
@@ -15,12 +15,13 @@ const SHRUNK_BYTES_MIN = 1024 * 1024
  * chosen unless it equals the general default or `bytesDefault`, which is the default of this log.
  */
 export function effectiveSegmentBytes(
-  { segmentBytes, retention }: Pick<TopicConfig, 'segmentBytes' | 'retention'>,
+  { segmentBytes, retention, bufferBytes, partitions = 1 }: Pick<TopicConfig, 'segmentBytes'> & Partial<TopicConfig>,
   diskBytes: number,
   bytesDefault: number = SEGMENT_BYTES_DEFAULT,
 ): number {
   if (segmentBytes !== SEGMENT_BYTES_DEFAULT && segmentBytes !== bytesDefault) return segmentBytes
-  const bytes = Math.min((retention?.bytes ?? Infinity) / SEGMENTS_PER_RETENTION, diskBytes / SEGMENTS_PER_DISK)
+  const keptBytes = bufferBytes ? bufferBytes / partitions : (retention?.bytes ?? Infinity)
+  const bytes = Math.min(keptBytes / SEGMENTS_PER_RETENTION, diskBytes / SEGMENTS_PER_DISK)
   return Math.min(segmentBytes, Math.max(8 * Math.floor(bytes / 8), SHRUNK_BYTES_MIN))
 }
 

@@ -4,7 +4,14 @@ import type { FileSystem } from '../../storage/file-system.js'
 import { isKeptForever } from './cleanup-config.js'
 import { checkNewTopicName } from './names.js'
 import { describeOwner, findOwner, isSynced, isTopicOwner, requireSafeSettings } from './topic-owner.js'
-import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
+import {
+  changedTopicConfig,
+  newTopicConfig,
+  type TopicConfig,
+  type TopicOwner,
+  type TopicRequest,
+  TopicStore,
+} from './topic-store.js'
 
 // Validates topic requests, on a single host and in a cluster. `TopicStore` does not apply these rules, because it also stores settings
 // that a cluster has already committed, possibly under an earlier version.
@@ -22,6 +29,7 @@ const SETTINGS: Record<Exclude<keyof TopicRequest, 'features'>, true> = {
   cleanup: true,
   deleteGraceMs: true,
   compression: true,
+  bufferBytes: true,
   copies: true,
   owner: true,
   kafka: true,
@@ -33,8 +41,9 @@ export function knownSettings(request: object): TopicRequest {
 }
 
 /** Whether `checkTopicRequest` needs the topic's owner. Finding it may require reading records. */
-export function dependsOnOwner({ owner, retention, cleanup, durability = 'disk' }: TopicRequest): boolean {
-  return owner === undefined && (!isKeptForever({ retention }) || cleanup === 'compact' || !isSynced(durability))
+export function dependsOnOwner({ owner, retention, cleanup, bufferBytes, durability = 'disk' }: TopicRequest): boolean {
+  const removes = !isKeptForever({ retention }) || cleanup === 'compact' || Boolean(bufferBytes)
+  return owner === undefined && (removes || !isSynced(durability))
 }
 
 /** Rejects settings that would destroy state. `owner` is the topic's current owner. */
@@ -75,4 +84,5 @@ export function admitTopic(fs: FileSystem, directory: string, name: string, requ
   const owner = config && dependsOnOwner(request) ? findOwner(fs, directory, config) : config?.owner
   checkTopicRequest(name, request, owner ?? undefined)
   if (config !== undefined) changedTopicConfig(config, request)
+  else newTopicConfig(name, request, { durability: 'disk', createdMs: 0 })
 }

@@ -1,4 +1,11 @@
-import { type CursorEntry, consumerFencedError, encodeCursor, shown, WalrusError } from '@walrus-log/core'
+import {
+  type CursorEntry,
+  consumerFencedError,
+  encodeCursor,
+  shown,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
 import { loadLater } from '../../../runtime/load-part.js'
 import type { OwnProducer } from '../../append/own-producer.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -19,9 +26,9 @@ export class Origins {
     this.#letters = letters
   }
 
-  /** Resolves when all records are durable. Validates all of them before sending any. */
-  async putBack(records: readonly LogRecord<unknown>[]): Promise<void> {
-    const appends: (() => Promise<unknown>)[] = []
+  /** Resolves when all records are durable. Validates all of them before sending any. Waits for room in a buffer. */
+  async putBack(records: readonly LogRecord<unknown>[], signal: AbortSignal | undefined): Promise<void> {
+    let appends: { producer: OwnProducer<Uint8Array>; append(): Promise<unknown> }[] = []
     const byGroup = new Map<string, DeadLetter>()
     for (const record of records) {
       const { [DEAD_LETTER_HEADER]: header, ...own } = record.headers!
@@ -29,10 +36,19 @@ export class Origins {
       const producer = await this.#producerFor(letter)
       byGroup.set(`${letter.topic}/${letter.group}`, letter)
       const headers = { ...own, [REDRIVEN_HEADER]: letter }
-      appends.push(() => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }))
+      appends.push({
+        producer,
+        append: () => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }),
+      })
     }
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
-    await Promise.all(appends.map((append) => append()))
+    // Failing would leave all of these letters pending, and the next redrive would repeat those that a buffer has taken.
+    const isRefused = (error: unknown) => systemErrorCode(error) === 'TOPIC_FULL' || Promise.reject(error)
+    while (appends.length > 0) {
+      const refused = await Promise.all(appends.map(({ append }) => append().then(() => false, isRefused)))
+      appends = appends.filter((_, index) => refused[index])
+      await appends[0]?.producer.ready({ signal })
+    }
     // Check again: a Kafka member that joined during the appends may have missed these letters when it claimed the group.
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
   }

@@ -188,7 +188,7 @@ export class LetterRun {
     const entry = { ...key, partition, generation, ...cursor }
     const { edited } = this.#options
     if (edited !== undefined && letters.length > 0) return this.#origins!.putBackEdited(letters[0], edited, entry)
-    await this.#origins?.putBack(letters)
+    await this.#origins?.putBack(letters, this.#options.signal)
     await (await access.groups.writer()).forTopic(place).write([entry])
     await requireGrant()
   }

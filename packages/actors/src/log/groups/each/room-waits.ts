@@ -1,4 +1,4 @@
-// Paces one consumer while the log's disk is full. That is no fault of a record, and may end at any time.
+// Paces one consumer while the log's disk or a buffer is full. That is no fault of a record, and may end at any time.
 
 import { emitWarning } from '../../../runtime/threads/thread-warnings.js'
 import { clearTimeout, setTimeout } from '../../../runtime/timers.js'
@@ -27,7 +27,7 @@ export class RoomWaits {
   postpone(nowMs: number): number {
     if (nowMs - this.lastMs > SPELL_GAP_MS) {
       this.#sinceMs = nowMs
-      const words = `${this.#name} waits for room, because the log's disk is full; free some space, and it continues by itself`
+      const words = `${this.#name} waits for room, because the log's disk is full, or a topic with bufferBytes is; free some space or let that topic's groups catch up, and it continues by itself`
       emitWarning({ words, code: 'WALRUS_CONSUMER_FULL' })
     }
     this.lastMs = nowMs

@@ -14,6 +14,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
+import { loadLater } from '../../../runtime/load-part.js'
 import {
   FORWARDED_TO_CLUSTER,
   HEADER_FORWARDED_AT,
@@ -23,6 +24,7 @@ import {
   STATE_CLOSING,
 } from '../../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../../runtime/memory/shared-memory.js'
+import type { BufferWatchOptions } from '../../buffer/watch.js'
 import { publishPartitions } from '../../client/added-partitions.js'
 import type {
   EndMark,
@@ -62,6 +64,7 @@ import type { ReaderPool } from '../../pool/reader-pool.js'
 import { SupervisedWriter } from '../../write/supervised-writer.js'
 import type { StartWriter } from '../../write/writer-threads.js'
 import { TopicChangeQueue } from '../changes.js'
+import { LazyBuffers } from '../lazy-buffers.js'
 import type { LogHost } from '../log-host.js'
 import { PartitionSlots } from '../partition-slots.js'
 import { inspectLog, writerNode } from '../stats/log-tree.js'
@@ -95,6 +98,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
   readonly memory: SharedMemory
   /** Set by `begin`, before any topic is opened. */
   groups!: ClusterGroups
+  protected readonly buffers: LazyBuffers
   readonly #onEvent: (event: LogEvent) => void
   readonly #writer: SupervisedWriter<ForwardedPartition>
   readonly #calls: Remote<ForwardingCalls>
@@ -135,6 +139,16 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
         this.#onEvent(event)
       },
     })
+    this.buffers = new LazyBuffers(memory, machine, async () => {
+      const { BufferWatch } = await loadLater(() => import('../../buffer/watch.js'))
+      const watch = new BufferWatch({
+        memory,
+        ...this.bufferPacing(machine),
+        check: ({ topic, createdMs }) => this.#calls.checkBuffer(topic, createdMs),
+        onFailed: (topic, error) => this.#onEvent({ type: 'task-failed', task: `measuring topic ${topic}`, error }),
+      })
+      return { watch }
+    })
     const calls = this.#writer.asking<ForwardingCalls>()
     this.#calls = remoteOf<ForwardingCalls>((name, args) => {
       this.beforeCall(name)
@@ -173,6 +187,10 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
 
   /** Called when a topic has been opened, altered or given partitions. */
   protected onConfigured(_place: TopicPlace): void {}
+
+  protected bufferPacing(clock: Machine): Pick<BufferWatchOptions, 'clock' | 'isRemote'> {
+    return { clock, isRemote: true }
+  }
 
   protected onForwarderEnded(): void {}
 
@@ -231,6 +249,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
       this.onConfigured(place)
       // The loop ends when the forwarding thread does. That thread reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
+      await this.buffers.configure(place)
       return place
     }
     return this.#change(name, open, { request, create })
@@ -250,6 +269,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
     place.config = { ...place.config, ...config, partitions: place.partitions.length }
     this.onConfigured(place)
     new SharedPartition(this.memory, place.partitions[0].slot).alteredDurability = config.durability
+    await this.buffers.configure(place)
     return place
   }
 
@@ -278,6 +298,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
       else if (added.length > 0) {
         publishPartitions(this.memory, place, added)
         this.onConfigured(place)
+        void this.buffers.configure(place)
         this.groups.topicGrown(place)
       }
     })
@@ -403,15 +424,18 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
   answerQuestion = (answer: MemberAnswer) => this.groups.answerQuestion(answer)
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
 
+  checkBuffer = async (topic: TopicSlot) => this.buffers.check(this.#require(topic))
+
   async topicStats(slot: TopicSlot): Promise<TopicStats> {
     // As on a plain log, earlier changes of the topic come first.
     const place = await this.#change(slot.topic, async () => this.#require(slot))
+    const buffer = await this.buffers.stats(place)
     const [groups, scheduled] = await Promise.all([
       this.groups.stats(place),
       this.#calls.scheduledCount(slot.topic, place.config.createdMs),
     ])
     const stats = await topicStatsOf(this.memory, place, groups, (partition, end) => this.sizeOf(partition, end))
-    return scheduled === null ? stats : { ...stats, scheduled }
+    return { ...stats, ...buffer, ...(scheduled !== null && { scheduled }) }
   }
 
   async histories(slot: TopicSlot): Promise<History[]> {
@@ -538,7 +562,8 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
     const groups = await this.groups.lags().catch(() => [])
     const topics = Array.from(this.#topics.values(), ({ config }) => config)
     const queues = await measureQueues(topics, (request) => this.queue(request))
-    return inspectLog(pool, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups, queues)
+    const writers = [writerNode(this.memory, this.#writer, undefined)]
+    return inspectLog(pool, this.stats().writers, writers, groups, queues, this.buffers.watch?.latestStats)
   }
 
   close(): Promise<void> {

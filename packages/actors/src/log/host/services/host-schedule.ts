@@ -117,6 +117,7 @@ export class HostSchedule {
       openLog: () => this.#openLog(),
       configOf: (target) => targetConfig(this.#options, target),
       openWriter: (target, partition, producerId) => this.#openWriter(target, partition, producerId),
+      checkBuffer: async (target) => (await this.#options.bufferKeeper()).check(target),
       writersMax: WRITERS_MAX,
       freeBytes: () => freeBytesOf(this.#options),
       pools: poolsOf(this.#options.client.memory),
@@ -197,7 +198,12 @@ export class HostSchedule {
         try {
           for (const { key, headers, value } of records) {
             const options = { key, headers: headers && EncodedHeaders.of(headers), timestamp, durability } as const
-            while (!producer.send(value, options)) await producer.ready()
+            if (producer.send(value, options)) continue
+            // A full buffer must fail the step. While it waited, no record of the topic could be cancelled.
+            if (place.config.bufferBytes) await producer.append(value, options)
+            else
+              do await producer.ready()
+              while (!producer.send(value, options))
           }
           await producer.flush()
         } catch (error) {

@@ -12,6 +12,7 @@ import {
   verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
+import type { BufferKeeper } from '../../buffer/keeper.js'
 import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
@@ -37,6 +38,8 @@ export interface HostServices {
   /** Unlike a client's call, this rejects with `STORE_UNAVAILABLE` during an outage of the object store. */
   openProducer(request: OpenProducerRequest): Promise<OpenedProducer>
   trim(slot: number, before: number): Promise<unknown>
+  /** Loads it if necessary. */
+  bufferKeeper(): Promise<BufferKeeper>
   /** Returns the history of the topic's first partition. */
   historyOf(place: TopicPlace): History
 }

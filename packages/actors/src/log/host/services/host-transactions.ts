@@ -12,6 +12,7 @@ import { poolsOf } from '../../common/pools.js'
 import { SharedPartition } from '../../common/shared-partition.js'
 import type {
   PartitionProducer,
+  RequireRoom,
   StagingLog,
   TransactionPort,
   TransactionReply,
@@ -31,7 +32,8 @@ export class HostTransactions extends TransactionCoordinator {
 
   constructor(host: HostServices, groups: Omit<TransactionCoordinatorOptions, 'port'>) {
     const writers = new Writers(host)
-    super({ ...groups, port: portOf(host, writers) })
+    const requireRoom: RequireRoom = async (targets, waitMs) => (await host.bufferKeeper()).requireRoom(targets, waitMs)
+    super({ ...groups, requireRoom, port: portOf(host, writers) })
     this.#writers = writers
   }
 

@@ -1,11 +1,11 @@
 // A single host records the features of queues in the cursor log's settings. That keeps out the releases that would mishandle them.
 
 import { CURSOR_TOPIC, type TopicConfig } from '@walrus-log/core'
-import type { QueueFeature } from '../../common/options.js'
+import type { SharedFeature } from '../../common/options.js'
 
 export async function usesFeature(
   host: { settingsOf(name: string): Promise<TopicConfig> },
-  feature: QueueFeature,
+  feature: SharedFeature,
 ): Promise<boolean> {
   // Damaged settings are reported when the cursor log is opened.
   const config = await host.settingsOf(CURSOR_TOPIC).catch(() => undefined)

@@ -19,6 +19,7 @@ import {
   LOG_PATH,
   type LogNode,
   type QueueStats,
+  type TopicBufferStats,
   type WriterStats,
 } from '../../common/stats.js'
 import { openLanes } from '../../lanes/lane-table.js'
@@ -34,12 +35,16 @@ export function inspectLog(
   writerNodes: LogNode[],
   groups: GroupLag[],
   queues: QueueStats[] = [],
+  buffers: TopicBufferStats[] = [],
 ): InspectedLog {
   const readerPool = pool?.snapshot() ?? { threads: 0, waiting: 0, done: 0 }
   const { waiting, done } = readerPool
   const poolNode = { path: `${LOG_PATH}/reader-pool`, mailbox: waiting, handled: done, busyMs: pool?.busyMs ?? 0 }
   const root = { path: LOG_PATH, thread: 0, children: [...writerNodes, poolNode] }
-  return { log: { writers, readerPool, groups, ...(queues.length > 0 && { queues }) }, root }
+  return {
+    log: { writers, readerPool, groups, ...(queues.length > 0 && { queues }), ...(buffers.length > 0 && { buffers }) },
+    root,
+  }
 }
 
 type SupervisedNode = Pick<

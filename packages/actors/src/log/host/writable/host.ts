@@ -65,6 +65,7 @@ export class Host implements LogHost, LocalCalls {
   /** The stored settings of a topic, which need not be open. */
   settingsOf = (name: string) => this.#built.settingsOf(name)
   topicStats = (topic: TopicSlot) => this.#built.admin.topicStats(topic)
+  checkBuffer = (topic: TopicSlot) => this.#built.admin.checkBuffer(topic)
   beginStats = (place: TopicPlace) => this.#built.admin.beginStats(place)
   purged = (topic: TopicSlot, partition: number) => this.#built.admin.purged(topic, partition)
   cleaned = ({ topic }: TopicSlot, partition: number) => this.#files.pool.store.cleanedOffset(topic, partition)
@@ -141,7 +142,7 @@ export class Host implements LogHost, LocalCalls {
     // Ignore an unreadable cursor log here. Consumers get the error.
     const groups = await this.groups.lags().catch(() => [])
     const queues = await measureQueues(this.#built.topics.configs(), (request) => this.queue(request))
-    return inspectLog(this.#files.pool, writers, writerNodes, groups, queues)
+    return inspectLog(this.#files.pool, writers, writerNodes, groups, queues, this.#built.buffers.watch?.latestStats)
   }
 
   beforeExit = () => this.#files.store?.beforeExit(this.stats().records)

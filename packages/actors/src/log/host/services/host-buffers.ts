@@ -1,0 +1,71 @@
+// Keeps the buffers of a single-host log. Loaded only if the log has one.
+
+import { type Cursors, type GroupCursors, type KeptBytes, systemErrorCode } from '@walrus-log/core'
+import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
+import { BufferKeeper, bufferStats, slowestOf } from '../../buffer/keeper.js'
+import { BufferWatch } from '../../buffer/watch.js'
+import type { PartitionPlace, TopicPlace } from '../../client/place.js'
+import type { BufferStats } from '../../common/buffer.js'
+import { deletedTopicError } from '../../common/errors.js'
+import { SharedPartition } from '../../common/shared-partition.js'
+import type { ReaderPool } from '../../pool/reader-pool.js'
+import { type HostServices, openTarget, targetConfig, warner } from './host-services.js'
+
+export interface HostBuffers {
+  keeper: BufferKeeper
+  watch: BufferWatch
+}
+
+/** For a read-only log, which frees nothing. */
+export async function measureBuffer(
+  memory: SharedMemory,
+  pool: ReaderPool,
+  { config, partitions }: TopicPlace,
+  groups: readonly GroupCursors[],
+): Promise<BufferStats> {
+  const fills = partitions.map(async ({ partition, slot, directory }) => {
+    const shared = new SharedPartition(memory, slot)
+    const slowest = slowestOf(groups, partition)
+    const first = Math.max(shared.firstOffset, slowest?.offset ?? 0)
+    const { bytes } = await pool.store.keptBytes(directory, first, shared.durable, undefined)
+    return { bytes, slowestGroup: slowest?.group ?? null }
+  })
+  return bufferStats({ bufferBytes: config.bufferBytes!, partitions: await Promise.all(fills) })
+}
+
+export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {
+  const { memory, machine: clock } = host.client
+  const warn = warner('WALRUS_BUFFER_FAILED', host)
+  /** The last measurement of each partition, which holds until one of its ends moves. */
+  const measured = new WeakMap<PartitionPlace, KeptBytes & { first: number; next: number }>()
+  const keeper = new BufferKeeper(log, {
+    clock,
+    configOf: (key) => targetConfig(host, key),
+    async free(key, before) {
+      const topic = await (host.placeOf(key.topic) ?? openTarget(host, key))
+      if (topic.config.createdMs !== key.createdMs) throw deletedTopicError(key.topic)
+      const place = topic.partitions[key.partition]
+      const shared = new SharedPartition(memory, place.slot)
+      const offset = Math.min(before, shared.durableOffset)
+      if (offset > shared.firstOffset) await host.trim(place.slot, offset)
+      const { firstOffset: first, durable: end } = shared
+      const last = measured.get(place)
+      if (last?.first === first && last.next === end.offset) return last.bytes
+      const kept = await host.pool.store.keptBytes(place.directory, first, end, last?.near)
+      measured.set(place, { ...kept, first, next: end.offset })
+      return kept.bytes
+    },
+    onFailed({ topic, partition }, error) {
+      // A trim or a deletion has removed a file meanwhile.
+      if (systemErrorCode(error) !== 'ENOENT' && memory.isOpen) warn(`freeing ${topic}/${partition}`, error)
+    },
+  })
+  const watch = new BufferWatch({
+    memory,
+    clock,
+    check: (key) => keeper.check(key),
+    isRemote: false,
+    onFailed: (topic, error) => warn(`freeing topic ${topic}`, error),
+  })
+  return { keeper, watch }
+}
