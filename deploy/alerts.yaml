@@ -98,6 +98,11 @@ groups:
         expr: increase((max by (job, topic, group) (walrus_group_dead_letters_total))[1h:1m]) > 0
         annotations:
           summary: "Group {{ $labels.group }} has sent records of {{ $labels.topic }} to its dead letters. See 'Records went to the dead letters' in docs/operating/runbook.md."
+      - alert: WalrusBufferFull
+        expr: max by (job, topic) (walrus_buffer_fill_ratio) >= 1
+        for: 10m
+        annotations:
+          summary: "Topic {{ $labels.topic }} has been at its bufferBytes for 10 minutes, so its producers are refused or wait. See 'A buffer is full' in docs/operating/runbook.md."
       - alert: WalrusRecordsDropped
         expr: increase((max by (job, topic, group) (walrus_group_dropped_records_total))[1h:1m]) > 0
         annotations:

@@ -5,6 +5,20 @@ import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { walrus } from './support/walrus-command.js'
 
+test('walrus topic sets and removes bufferBytes, and describes how full the topic is', async () => {
+  const dir = path.join(temporaryDirectory(), 'new')
+  const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])
+  const json = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout)
+  expect((await json('create rows --buffer-bytes 4096')).config).toMatchObject({ bufferBytes: 4096 })
+  expect((await json('describe rows')).buffer).toEqual({ bytesMax: 4096, bytes: 0, fill: 0, slowestGroup: null })
+  expect((await run('describe rows')).stdout).toContain('The buffer is 0% full, and has no group')
+  expect(await run('alter rows --retention-ms 1')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('bufferBytes and retention'),
+  })
+  expect((await json('alter rows --buffer-bytes none --retention-ms 1')).config).toMatchObject({ bufferBytes: null })
+})
+
 test('walrus topic creates, alters, describes, lists and deletes a topic', async () => {
   const dir = path.join(temporaryDirectory(), 'new')
   const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])

@@ -63,6 +63,18 @@ test('a leader of 0.7.0 is not asked to record the feature revised-jobs', async 
   })
 })
 
+test('an older node is not asked for a buffer, because it would drop the setting', async () => {
+  const calls: Call[] = [
+    (client) => client.openTopic('t', { bufferBytes: 1 }),
+    (client) => client.alterTopic('t', { bufferBytes: 1 }, 1),
+  ]
+  for (const call of calls)
+    expect(await failureOf('0.7.0', call)).toMatchObject({
+      code: 'UNKNOWN_MESSAGE',
+      message: expect.stringMatching(/bufferBytes need all nodes/),
+    })
+})
+
 test.each<[string, Call, WalrusErrorCode, Release, Release, string]>([
   ['a pause', pause, 'INVALID_ARGUMENT', '0.4.0', '0.5.0', 'the group coordinator is too old for this'],
   [

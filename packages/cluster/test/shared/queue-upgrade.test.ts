@@ -37,6 +37,12 @@ const FEATURES = [
     locked: { start: 0, length: 1 },
     use: async (walrus: Walrus): Promise<unknown> => (await walrus.queue('jobs')).remove('job'),
   },
+  {
+    feature: 'buffers',
+    version: 3,
+    locked: { start: 2, length: 1 },
+    use: (walrus: Walrus): Promise<unknown> => walrus.topic('rows', { bufferBytes: 1024 }),
+  },
 ]
 
 /** The settings of all topics, including the internal ones. */

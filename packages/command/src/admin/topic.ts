@@ -92,7 +92,7 @@ async function describeTopic(
   return EXIT_OK
 }
 
-function showContents({ partitions, groups }: TopicStats, stdout: Output): void {
+function showContents({ partitions, groups, buffer }: TopicStats, stdout: Output): void {
   const sizes = partitions.map(({ partition, first, next, records, bytes }) =>
     [partition, first, next, records, bytes].map(count),
   )
@@ -100,6 +100,10 @@ function showContents({ partitions, groups }: TopicStats, stdout: Output): void 
   const lags = groups.map(({ group, lag }) => [printable(group), count(lag)])
   if (lags.length > 0) stdout.line(renderTable(['group', 'lag'], lags, stdout))
   for (const note of lagNotes(groups)) stdout.line(note)
+  if (buffer === undefined) return
+  const slowest =
+    buffer.slowestGroup === null ? 'has no group' : `its slowest group is ${printable(buffer.slowestGroup)}`
+  stdout.line(`The buffer is ${Math.floor(100 * buffer.fill)}% full, and ${slowest}`)
 }
 
 async function alterTopic(

@@ -192,7 +192,7 @@ export class Backpressure {
 }
 
 function blockedHostError(topic: string, partition: number): WalrusError {
-  const message = `${topic}/${partition} has reached its share of bufferBytes, and nothing is freed while the thread that opened the log is blocked; await ready() first`
+  const message = `${topic}/${partition} has used up the room that it last had under bufferBytes, and gets no more while the thread that opened the log is blocked; await ready() first`
   return new WalrusError('TOPIC_FULL', message)
 }
 

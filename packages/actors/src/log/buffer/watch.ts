@@ -35,7 +35,7 @@ export interface BufferWatchOptions {
 /** The pause between two looks at a buffer. It grows while nothing changes. */
 const PAUSE_MS_MIN = 5
 const PAUSE_MS_MAX = 100
-/** Under a steady load, the lanes are never empty. They hardly hold more than this. */
+/** Under a steady load, the lanes are never empty. While there is credit, they are assumed to hold at most this. */
 const UNSETTLED_BYTES_MAX = 4 * 1024 * 1024
 /** From one batch to what keeps a connection busy until the next answer. */
 const REMOTE_BYTES_MIN = 64 * 1024
@@ -140,7 +140,8 @@ export class BufferWatch {
     // The answer may lack the batches that are in their lanes now, and those that are sent until it arrives.
     const unsettled = place.partitions.map(({ slot }, at) => {
       const bytes = (watched.unsettled[at] ?? 0) + Math.max((watched.credits[at] ?? 0) - before[at], 0)
-      return busy.has(slot) ? Math.min(bytes, UNSETTLED_BYTES_MAX) : 0
+      if (!busy.has(slot)) return 0
+      return before[at] < 0 ? bytes : Math.min(bytes, UNSETTLED_BYTES_MAX)
     })
     watched.checkedMs = clock?.nowMs() ?? 0
     const fill = await check({ topic: place.config.name, createdMs: place.config.createdMs })

@@ -46,6 +46,7 @@ export class BufferStory implements Applications {
   readonly #outcomes = new Map<string, 'unknown' | 'stored' | 'refused'>()
   /** Where the sink has found each record. */
   readonly #places = new Map<string, string>()
+  readonly #visits: Promise<void>[] = []
   readonly #partitions: number
   readonly #bufferBytes: number
   #sinkMs: number
@@ -105,8 +106,6 @@ export class BufferStory implements Applications {
     }
     this.#visits.push(process.run(visit).catch((error) => this.#unlessOutage(error)))
   }
-
-  readonly #visits: Promise<void>[] = []
 
   async #finish(): Promise<void> {
     const { world } = this

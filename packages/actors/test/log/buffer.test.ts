@@ -1,0 +1,126 @@
+// What only a plain log shows. test/face/buffers.ts has the rules that all kinds of log share.
+
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { expect, test } from 'vitest'
+import type { Topic } from '#actors/index.js'
+import { until } from '../../../core/test/support/waiting.js'
+import {
+  expectRefusal,
+  openInlineLog,
+  openLog,
+  runProcess,
+  sendAll,
+  TestThread,
+  temporaryDirectory,
+} from './fixture.js'
+
+const KIB = 1024
+const VALUE = new Uint8Array(1000)
+
+/** Handles `count` records, and commits them. */
+async function consume(topic: Topic, count: number): Promise<void> {
+  await using consumer = topic.consumer('sink', { checkpoint: 'manual' })
+  for (let left = count; left > 0; await consumer.commit())
+    left -= (await consumer.read({ limit: left, wait: true })).length
+}
+
+test('a buffer is still full after a restart, also to a read-only log, and is freed by the commits before it', async () => {
+  const directory = temporaryDirectory()
+  const first = await openLog(directory)
+  const before = await first.topic('rows', { bufferBytes: 2 * KIB })
+  for (const _ of [0, 1]) await before.append(VALUE)
+  const { buffer } = await before.stats()
+  await first.close()
+  const reader = await openLog(directory, { readOnly: true })
+  expect((await (await reader.topic('rows')).stats()).buffer).toEqual(buffer)
+  const second = await openLog(directory)
+  const topic = await second.topic('rows')
+  await expectRefusal(topic.append(VALUE), 'TOPIC_FULL')
+  await consume(topic, 2)
+  await second.close()
+  expect(await (await (await openLog(directory)).topic('rows')).append(VALUE)).toMatchObject({ offset: 2 })
+})
+
+test('the feature is recorded with the first buffer, and not by a request that is refused', async () => {
+  const directory = temporaryDirectory()
+  const walrus = await openInlineLog(directory)
+  const features = (topic: string) =>
+    JSON.parse(readFileSync(path.join(directory, 'default', topic, 'topic.json'), 'utf8')).features
+  const topic = await walrus.topic('rows', { retention: { ms: 1 } })
+  await topic.consumer('sink').read(1)
+  await expectRefusal(topic.alter({ bufferBytes: KIB }), 'INVALID_ARGUMENT')
+  await expectRefusal(walrus.topic('other', { bufferBytes: KIB, cleanup: 'compact' }), 'INVALID_ARGUMENT')
+  await expectRefusal(walrus.topic('other', { bufferBytes: KIB, create: false }), 'UNKNOWN_TOPIC')
+  expect(features('__cursors')).toBeUndefined()
+  await topic.alter({ bufferBytes: KIB, retention: {} })
+  expect(['__cursors', 'rows'].map(features)).toEqual([['buffers'], ['buffers']])
+})
+
+test('a blocking producer stops at the limit while the main thread is blocked, and then continues', async () => {
+  const walrus = await openLog()
+  const topic = await walrus.topic('rows', { bufferBytes: 256 * KIB })
+  const [count, flags] = [5000, new Int32Array(new SharedArrayBuffer(8))]
+  const sender = new TestThread('buffer-sender', { handle: walrus.handle(), count, flags })
+  await sender.next()
+  Atomics.store(flags, 0, 1)
+  Atomics.notify(flags, 0)
+  Atomics.wait(flags, 1, 0)
+  // The last batch may begin just below the limit.
+  expect(flags[1] * VALUE.length).toBeLessThan((256 + 64) * KIB)
+  await consume(topic, count)
+  expect(await sender.ended).toBe(0)
+  expect(topic.offsets()).toMatchObject([{ next: count }])
+})
+
+test('the thread that opened the log cannot block for room, because it is the one that frees it', async () => {
+  const topic = await (await openInlineLog()).topic('rows', { bufferBytes: 1 })
+  const producer = topic.producer()
+  producer.appendSync(VALUE)
+  expect(() => producer.appendSync(VALUE)).toThrow(/TOPIC_FULL.*await ready\(\)/)
+  expect(producer.readySync(1)).toBe(false)
+  await consume(topic, 1)
+  await producer.ready()
+  expect(producer.appendSync(VALUE)).toMatchObject({ offset: 1 })
+})
+
+test.each(['none', 'lz4'] as const)(
+  'the files stay small while much more passes through, with compression %s',
+  async (compression) => {
+    const topic = await (await openLog()).topic('rows', {
+      bufferBytes: 512 * KIB,
+      segmentBytes: 128 * KIB,
+      compression,
+    })
+    const count = 20_000
+    const producer = topic.producer()
+    const values = Array.from({ length: count }, () => VALUE)
+    await sendAll(producer, values.slice(0, 500))
+    await producer.flush()
+    const { buffer, bytes, partitions } = await topic.stats()
+    expect(partitions[0].segments).toBeGreaterThan(3)
+    expect(buffer!.bytes).toBeGreaterThan(500 * VALUE.length)
+    expect(buffer!.bytes).toBeLessThanOrEqual(bytes)
+    await Promise.all([sendAll(producer, values.slice(500)).then(() => producer.close()), consume(topic, count)])
+    await until(async () => (await topic.stats()).buffer!.bytes === 0)
+    expect((await topic.stats()).partitions[0].segments).toBeLessThan(4)
+  },
+)
+
+test('closing the log ends the waits for room', async () => {
+  const walrus = await openLog()
+  const topic = await walrus.topic('rows', { bufferBytes: 1 })
+  const producer = topic.producer()
+  await producer.append(VALUE)
+  producer.send(VALUE)
+  await topic.schedule(VALUE, { afterMs: 0 })
+  const waits = Promise.allSettled([producer.ready(), walrus.transaction((tx) => tx.append(topic, VALUE))])
+  await topic.stats()
+  await walrus.close()
+  expect(await waits).toMatchObject([{ reason: { code: 'CLOSED' } }, { reason: { code: 'TOPIC_FULL' } }])
+})
+
+test('a process with a full buffer exits', async () => {
+  const ended = await runProcess('buffer-idle', { directory: temporaryDirectory() })
+  expect(ended).toEqual({ messages: ['TOPIC_FULL'], code: 0 })
+})
