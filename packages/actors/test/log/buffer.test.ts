@@ -107,6 +107,16 @@ test.each(['none', 'lz4'] as const)(
   },
 )
 
+test('closing a producer ends its wait for room', async () => {
+  const producer = (await (await openInlineLog()).topic('rows', { bufferBytes: 1 })).producer()
+  await producer.append(VALUE)
+  await expectRefusal(producer.append(VALUE), 'TOPIC_FULL')
+  const refused = expectRefusal(producer.ready(), 'CLOSED')
+  await expectRefusal(producer.append(VALUE), 'TOPIC_FULL')
+  await producer.close()
+  await refused
+})
+
 test('closing the log ends the waits for room', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic('rows', { bufferBytes: 1 })
@@ -120,7 +130,7 @@ test('closing the log ends the waits for room', async () => {
   expect(await waits).toMatchObject([{ reason: { code: 'CLOSED' } }, { reason: { code: 'TOPIC_FULL' } }])
 })
 
-test('a process with a full buffer exits', async () => {
+test('a process with a full buffer exits, also after a wait that it has given up', async () => {
   const ended = await runProcess('buffer-idle', { directory: temporaryDirectory() })
   expect(ended).toEqual({ messages: ['TOPIC_FULL'], code: 0 })
 })

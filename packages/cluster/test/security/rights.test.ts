@@ -41,7 +41,7 @@ describe('authorization', () => {
     expect(byNeed).toEqual({
       depends: 'queue relay',
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave answerQuestion transact',
-      describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
+      describe: 'whereIs ends sizeOf scheduledCount histories checkBuffer STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule scheduleJobs PUT',
       consume: 'read follow cleaned purged offsetOfTime scheduledRecords FETCH GET attend askMembers changeGroup',
       group: 'shortenCursors',
@@ -50,7 +50,7 @@ describe('authorization', () => {
       operate: 'drain undoDrain remove setBalancing rescue takeOverStore',
       backup: 'holdWrites producersAt',
       secret: 'createToken listTokens grantRights revokeToken secure',
-      node: 'join places propose readIndex raftEnd changeMembers copyStatus kafkaOffsets kafkaStage copyHere take scheduleHere scheduleJobsHere scheduledCountHere scheduledRecordsHere rewindGroups security refreshTokens',
+      node: 'join places propose readIndex raftEnd changeMembers copyStatus kafkaOffsets kafkaStage copyHere take freeBuffer scheduleHere scheduleJobsHere scheduledCountHere scheduledRecordsHere rewindGroups security refreshTokens',
     })
   })
 

@@ -2,7 +2,7 @@
 // wait until there is room. If a buffer is full instead, the queued appends are refused once the host has confirmed it.
 
 import { isMainThread } from 'node:worker_threads'
-import { shown, WalrusError } from '@walrus-log/core'
+import { shown, WalrusError, whenAborted } from '@walrus-log/core'
 import type { Waiter } from '../../runtime/lanes/doorbell.js'
 import { HOST_CLIENT } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
@@ -60,7 +60,7 @@ export class Backpressure {
     return this.#queue === undefined && this.#records.hasRoom
   }
 
-  async whenReady(): Promise<void> {
+  async whenReady(signal: AbortSignal | undefined): Promise<void> {
     this.#requireAccepting()
     if (this.#name?.isOpening) {
       await this.#name.opening
@@ -70,11 +70,16 @@ export class Backpressure {
     if (isMainThread || this.#hasRoom) await nextTurn()
     while (!this.#hasRoom) {
       this.#requireAccepting()
+      signal?.throwIfAborted()
       this.#checkBuffer()
+      // A buffer may stay full for good, and a wait that was given up must not keep the process alive.
+      const unsubscribe = signal && whenAborted(signal, () => this.wakeReady())
       await new Promise<void>((resolve) => {
         this.#ready.push(resolve)
         this.#client.doorbell.add(this.#producer)
       })
+      unsubscribe?.()
+      if (signal?.aborted) this.#client.doorbell.add(this.#producer)
     }
     this.#requireAccepting()
   }

@@ -48,21 +48,14 @@ export function keptBytes(
   }
   try {
     const isNear = near?.baseOffset === bases[0] && near.offset <= first
-    let {
-      last,
-      positionEnd: next,
-      offsetEnd,
-    } = walk(bases[0], Math.max(first, bases[0]) + 1, isNear ? near : undefined)
+    let head = walk(bases[0], Math.max(first, bases[0]) + 1, isNear ? near : undefined)
     // A batch without records, such as the marker of a producer, gives a group nothing to commit.
-    while (next - last.position === BATCH_HEADER_BYTES) {
-      if (offsetEnd >= (bases[1] ?? end.offset)) return keptBytes(fs, directory, offsetEnd, end)
-      ;({
-        last,
-        positionEnd: next,
-        offsetEnd,
-      } = walk(bases[0], offsetEnd + 1, { ...last, position: next, offset: offsetEnd }))
+    while (head.positionEnd - head.last.position === BATCH_HEADER_BYTES) {
+      const { offsetEnd: offset, positionEnd: position } = head
+      if (offset >= (bases[1] ?? end.offset)) return keptBytes(fs, directory, offset, end)
+      head = walk(bases[0], offset + 1, { baseOffset: bases[0], position, offset })
     }
-    let bytes = SEGMENT_HEADER_BYTES - last.position
+    let bytes = SEGMENT_HEADER_BYTES - head.last.position
     for (const [index, base] of bases.entries()) {
       const positionEnd =
         base === end.baseOffset
@@ -71,7 +64,7 @@ export function keptBytes(
             (loadIndex(fs, directory, base)?.dataBytes ?? walk(base, bases[index + 1] ?? end.offset).positionEnd)
       bytes += positionEnd - SEGMENT_HEADER_BYTES
     }
-    return { bytes, near: last }
+    return { bytes, near: head.last }
   } finally {
     reader.close()
   }

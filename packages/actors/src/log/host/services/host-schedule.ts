@@ -198,12 +198,9 @@ export class HostSchedule {
         try {
           for (const { key, headers, value } of records) {
             const options = { key, headers: headers && EncodedHeaders.of(headers), timestamp, durability } as const
-            if (producer.send(value, options)) continue
             // A full buffer must fail the step. While it waited, no record of the topic could be cancelled.
-            if (place.config.bufferBytes) await producer.append(value, options)
-            else
-              do await producer.ready()
-              while (!producer.send(value, options))
+            if (!place.config.bufferBytes) while (!producer.send(value, options)) await producer.ready()
+            else if (!producer.send(value, options)) await producer.append(value, options)
           }
           await producer.flush()
         } catch (error) {
