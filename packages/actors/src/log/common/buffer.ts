@@ -1,7 +1,5 @@
 // What the parts of a log share about topics with `bufferBytes`. See log/buffer/README.md.
 
-import { WalrusError } from '@walrus-log/core'
-
 /** How full one partition of a buffer is. */
 export interface PartitionFill {
   /** The size of the batches that have not been freed. */
@@ -35,17 +33,3 @@ export const OVERSHOOT_BYTES_MAX = 16 * 1024 * 1024
 /** How much a partition can still take. It is full at 0 or less. */
 export const roomOf = ({ bufferBytes, partitions }: BufferFill, partition: number): number =>
   bufferBytes / partitions.length - (partitions[partition]?.bytes ?? 0)
-
-/** `where` is `topic/partition`. Omit `slowestGroup` if the groups are not known. */
-export function topicFullError(where: string, slowestGroup?: string | null): WalrusError {
-  const cause =
-    slowestGroup === null
-      ? 'the topic has no group, so nothing is freed; start a consumer'
-      : slowestGroup === undefined
-        ? "a group has not read it; find that group with 'walrus group list', and let it catch up"
-        : `its slowest group is ${JSON.stringify(slowestGroup)}; let that group catch up, delete it if it is abandoned`
-  return new WalrusError(
-    'TOPIC_FULL',
-    `${where} has reached its share of bufferBytes, and ${cause}, or raise bufferBytes`,
-  )
-}

@@ -60,3 +60,17 @@ export function storeFencedError(): WalrusError {
     'another host has taken the log over in its object store, so this host can no longer write; close the log, and open it again only to take it back',
   )
 }
+
+/** `where` is `topic/partition`. Omit `slowestGroup` if the groups are not known. */
+export function topicFullError(where: string, slowestGroup?: string | null): WalrusError {
+  const cause =
+    slowestGroup === null
+      ? 'the topic has no group, so nothing is freed; start a consumer'
+      : slowestGroup === undefined
+        ? "a group has not read it; find that group with 'walrus group list', and let it catch up"
+        : `its slowest group is ${JSON.stringify(slowestGroup)}; let that group catch up, delete it if it is abandoned`
+  return new WalrusError(
+    'TOPIC_FULL',
+    `${where} has reached its share of bufferBytes, and ${cause}, or raise bufferBytes`,
+  )
+}

@@ -8,8 +8,7 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
-import { topicFullError } from '../common/buffer.js'
-import { ownerTimeoutError, storeFencedError } from '../common/errors.js'
+import { ownerTimeoutError, storeFencedError, topicFullError } from '../common/errors.js'
 import { readDenial } from '../common/shared-denials.js'
 
 /**

@@ -1,6 +1,6 @@
 // Tracks the clients' appends that are in flight at this node's replicas, until they are answered or time out.
 
-import { topicFullError } from '@walrus-log/actors/internal/log/common/buffer.js'
+import { topicFullError } from '@walrus-log/actors/internal/log/common/errors.js'
 import { OpenRequests, WalrusError } from '@walrus-log/core'
 import type { BatchOutcome, SubmissionRefusal, SubmissionReply } from '../../replication/submission.js'
 
