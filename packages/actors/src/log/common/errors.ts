@@ -67,7 +67,7 @@ export function topicFullError(where: string, slowestGroup?: string | null): Wal
     slowestGroup === null
       ? 'the topic has no group, so nothing is freed; start a consumer'
       : slowestGroup === undefined
-        ? "a group has not read it; find that group with 'walrus group list', and let it catch up"
+        ? 'its groups have not read it; let the slowest one catch up'
         : `its slowest group is ${JSON.stringify(slowestGroup)}; let that group catch up, delete it if it is abandoned`
   return new WalrusError(
     'TOPIC_FULL',
