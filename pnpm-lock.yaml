@@ -219,6 +219,12 @@ importers:
         specifier: 3.0.0
         version: 3.0.0
 
+  examples/pipeline:
+    dependencies:
+      libsql:
+        specifier: 0.5.29
+        version: 0.5.29
+
   examples/read-model:
     dependencies:
       libsql:

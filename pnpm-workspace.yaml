@@ -4,6 +4,7 @@ packages:
   - test
   - examples
   - examples/nest
+  - examples/pipeline
   - examples/pino-transport
   - examples/read-model
   - examples/webhooks

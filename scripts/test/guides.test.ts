@@ -25,8 +25,12 @@ const TAGGED_LINE = /^(print#\d+) (.*)$/gm
 
 /** This guide has shell commands instead of code. packages/command/test/on-call.test.ts runs them. */
 const COMMANDS_GUIDE = 'not-handled.md'
+/** This guide's code is a server. examples/pipeline/example.test.ts runs it. */
+const SERVER_GUIDE = 'pipeline.md'
 
-const guides = readdirSync(join(root, 'docs/guide')).filter((name) => name.endsWith('.md') && name !== COMMANDS_GUIDE)
+const guides = readdirSync(join(root, 'docs/guide')).filter(
+  (name) => name.endsWith('.md') && name !== COMMANDS_GUIDE && name !== SERVER_GUIDE,
+)
 
 it.each(['README.md', ...guides.map((name) => `docs/guide/${name}`)])(
   'the code in %s prints the output shown in its comments',

@@ -1,0 +1,20 @@
+import Database from 'libsql'
+
+const db = new Database(`${process.env.DATA_DIR ?? './data'}/visits.db`)
+db.exec(`PRAGMA busy_timeout = 5000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+  CREATE TABLE IF NOT EXISTS visits (id INTEGER, host TEXT, path TEXT, browser TEXT);
+  CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, position TEXT)`)
+const insert = db.prepare('INSERT INTO visits VALUES (:id, :host, :path, :browser)')
+const move = db.prepare(
+  'INSERT INTO positions VALUES (?1, ?2) ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3',
+)
+
+export const positions = () => db.prepare('SELECT position FROM positions').pluck().all()
+export const retryMs = () => 1000
+
+// The rows and their position are stored together, so a crash neither skips nor repeats a row.
+export default db.transaction((records, { positions, previous }) => {
+  for (const [part, position] of positions)
+    if (move.run(part, position, previous.get(part)).changes !== 1) throw new Error('these rows are already stored')
+  for (const { value } of records) insert.run(value)
+})
