@@ -67,7 +67,8 @@ export function threadUsageSince(processId: number): () => ThreadUsage[] {
     }))
 }
 
-function readThreadUsage(processId: number): Map<string, ThreadUsage> {
+/** What each thread of the process has used so far, by its id. */
+export function readThreadUsage(processId: number): Map<string, ThreadUsage> {
   const usage = new Map<string, ThreadUsage>()
   for (const thread of readdirSync(`/proc/${processId}/task`)) {
     try {

@@ -65,25 +65,37 @@ export async function runWarmRounds(
 }
 
 /** Measures each way once to warm the JIT, and then in rounds whose order alternates: A B C, C B A … A disturbed round is repeated whole. */
-export async function runAlternatingRounds<Way extends string>(
+export async function runAlternating<Way extends string, Result>(
+  settings: Settings,
+  caseName: string,
+  ways: readonly Way[],
+  measure: (way: Way) => Promise<Result>,
+  summarize: (round: [Way, Result][]) => string = () => 'done',
+): Promise<Record<Way, Result[]>> {
+  const results = Object.fromEntries(ways.map((way) => [way, [] as Result[]])) as Record<Way, Result[]>
+  for (const way of ways) await measure(way)
+  for (let round = 0; round < settings.rounds; round++) {
+    const { result } = await settings.patience.quietly(async () => {
+      const measured: [Way, Result][] = []
+      for (const way of round % 2 === 0 ? ways : ways.toReversed()) measured.push([way, await measure(way)])
+      return measured
+    })
+    for (const [way, one] of result) results[way].push(one)
+    settings.progress(`${caseName} round ${round + 1}/${settings.rounds}: ${summarize(result)}`)
+  }
+  return results
+}
+
+/** `runAlternating` for rates in records per second. */
+export function runAlternatingRounds<Way extends string>(
   settings: Settings,
   caseName: string,
   ways: readonly Way[],
   rateOf: (way: Way) => Promise<number>,
 ): Promise<Record<Way, number[]>> {
-  const rates = Object.fromEntries(ways.map((way) => [way, [] as number[]])) as Record<Way, number[]>
-  for (const way of ways) await rateOf(way)
-  for (let round = 0; round < settings.rounds; round++) {
-    const { result } = await settings.patience.quietly(async () => {
-      const measured: [Way, number][] = []
-      for (const way of round % 2 === 0 ? ways : ways.toReversed()) measured.push([way, await rateOf(way)])
-      return measured
-    })
-    for (const [way, rate] of result) rates[way].push(rate)
-    const summary = result.map(([way, rate]) => `${way} ${Math.round(rate)}`).join(', ')
-    settings.progress(`${caseName} round ${round + 1}/${settings.rounds}: records/s ${summary}`)
-  }
-  return rates
+  const summarize = (round: [Way, number][]): string =>
+    `records/s ${round.map(([way, rate]) => `${way} ${Math.round(rate)}`).join(', ')}`
+  return runAlternating(settings, caseName, ways, rateOf, summarize)
 }
 
 function formatProgress(value: number): string {

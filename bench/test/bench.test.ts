@@ -17,6 +17,9 @@ afterEach(() => rm(directory, { recursive: true, force: true }))
 
 const bench = (...words: string[]) => run(process.execPath, [MAIN, '--dir', directory, ...words])
 
+const valuesOf = (json: string): Record<string, number> =>
+  Object.fromEntries(JSON.parse(json).figures.map(({ name, value }: { name: string; value: number }) => [name, value]))
+
 describe('npm run bench', () => {
   it('prints the figures as one JSON object, and leaves no files behind', async () => {
     const { stdout } = await bench('--json', '--rounds', '2', '--scale', '0.001', '--only', 'os-100', 'disk-bytes')
@@ -87,6 +90,37 @@ describe('npm run bench', () => {
     const { stdout, stderr } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'warm-threads')
     expect(JSON.parse(stdout).figures[0].ratio).toBeGreaterThan(0)
     expect(stderr).toMatch(/^\| ten warm threads, no sync \| [\d,]+ \| [\d,]+ \| [\d.]+ \(/m)
+  })
+
+  it('measures stages, and finds the threads of each role', { tags: 'deep', timeout: 180_000 }, async () => {
+    const cases = ['stage-speed', 'stage-delay', 'stage-cpu', 'subscription-cpu']
+    const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.02', '--only', ...cases)
+    const values = valuesOf(stdout)
+    for (const name of [
+      'stage-speed/two-threads',
+      'stage-speed/piscina',
+      'stage-delay/backlog-busy',
+      'stage-delay/idle',
+      'stage-cpu/copying-main',
+      'stage-cpu/copying-actors',
+      'stage-cpu/copying-writers',
+      'subscription-cpu/actor-from-actor-actors',
+      'subscription-cpu/entities-from-main-entities',
+    ])
+      expect(values[name], name).toBeGreaterThan(0)
+    expect(values['stage-cpu/busy-actors']).toBeGreaterThan(values['stage-cpu/copying-actors'])
+    expect(values['subscription-cpu/entities-from-main-actors']).toBe(0)
+    expect(await readdir(directory)).toEqual([])
+  })
+
+  it("compares the example's pipeline with one on Redis", { tags: 'deep', timeout: 300_000 }, async () => {
+    const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.01', '--only', 'pipeline')
+    const { figures } = JSON.parse(stdout)
+    expect(figures).toMatchObject(
+      ['stored-1', 'accepted-1', 'stored-100', 'accepted-100'].map((name) => ({ name: `pipeline/${name}` })),
+    )
+    for (const { ratio } of figures) expect(ratio).toBeGreaterThan(0)
+    expect(await readdir(directory)).toEqual([])
   })
 
   it('prints a profile of each thread with --profile', async () => {

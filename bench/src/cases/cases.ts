@@ -20,6 +20,7 @@ import { latency } from './latency.js'
 import { manyPartitions } from './many-partitions.js'
 import { nodeThreads } from './node-threads.js'
 import { open } from './open.js'
+import { pipeline } from './pipeline.js'
 import { queueAlone, queueShared } from './queue.js'
 import { queueBacklog } from './queue-backlog.js'
 import { queueFailures } from './queue-failures.js'
@@ -32,6 +33,7 @@ import { shared } from './shared.js'
 import { sharedAppend } from './shared-append.js'
 import { slowSyncs } from './slow-syncs.js'
 import { small } from './small.js'
+import { stageCpu, stageDelay, stageSpeed, subscriptionCpu } from './stages.js'
 import { start } from './start.js'
 import { store } from './store.js'
 import { topicAppendCluster, topicAppendHost } from './topic-append.js'
@@ -72,6 +74,11 @@ export const CASES: readonly Case[] = [
   queueFailures,
   firstJobs,
   jobThreads,
+  stageSpeed,
+  stageDelay,
+  stageCpu,
+  subscriptionCpu,
+  pipeline,
   slowSyncs,
   warmThreads,
   cluster,
