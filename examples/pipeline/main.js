@@ -6,6 +6,10 @@ import { rows, visits, walrus } from './log.js'
 /** @param {string} name */
 const file = (name) => new URL(name, import.meta.url)
 
+// Both groups of `rows` must exist before the stage writes, or the first could free rows that the second has not read.
+const sink = rows.consumer('sink')
+const storing = sink.eachBatch(file('sink.js'), { threads: 1, recordsMax: 5000, waitMs: 200 })
+await sink.lag()
 const totals = await walrus.spawn(file('totals.js'), { name: 'totals' })
 createServer(async (_, response) => {
   const counts = await totals.ask.counts().catch(console.error)
@@ -17,7 +21,5 @@ cluster.on('listening', (worker, { port }) => console.log(`process ${worker.proc
 cluster.on('exit', (_worker, _code, signal) => (signal ? cluster.fork() : process.exit(1)))
 for (let core = 0; core < availableParallelism(); core++) cluster.fork()
 
-await Promise.all([
-  rows.consumer('sink').eachBatch(file('sink.js'), { threads: 1, recordsMax: 5000, waitMs: 200 }),
-  visits.consumer('enrich').transform(file('enrich.js'), { timeoutMs: 5000, deadLetters: 'visits.dead' }),
-])
+const options = { timeoutMs: 5000, deadLetters: 'visits.dead' }
+await Promise.all([storing, visits.consumer('enrich').transform(file('enrich.js'), options)])

@@ -1,25 +1,26 @@
 import { defineJournaledActor } from 'walrus-log'
 
-/** @type {{ next: number, counts: Record<string, number> }} */
-const initial = { next: 0, counts: {} }
+/** @type {{ counts: Record<string, number>, positions: Record<number, string> }} */
+const initial = { counts: {}, positions: {} }
 
 export default defineJournaledActor({
   initial,
   /** @param {typeof initial} event */
-  apply: (_, event) => event,
+  apply: (state, event) => ({ counts: event.counts, positions: { ...state.positions, ...event.positions } }),
   keepEvents: false,
-  commands: ({ walrus, self }, { state, persist }) => ({
-    onStart: () => walrus.subscribe('rows', self, { group: 'totals', recordsMax: 5000, inFlightMax: 1 }),
-    /** @param {import('walrus-log').ReceivedRecord<{ browser: string }>[]} records */
-    onRecords(records) {
-      // Skip the rows that come again after a crash. They have one partition, so one offset is enough.
-      let { next, counts } = structuredClone(state())
-      for (const { offset, value } of records.filter(({ offset }) => offset >= next)) {
-        counts[value.browser] = (counts[value.browser] ?? 0) + 1
-        next = offset + 1
-      }
-      return persist({ next, counts })
-    },
-    counts: () => state().counts,
-  }),
+  commands({ walrus, self }, { state, persist }) {
+    /** @type {import('walrus-log').DeliverBatch<{ browser: string }>} */
+    function count(records, { positions }) {
+      const counts = { ...state().counts }
+      for (const { value } of records) counts[value.browser] = (counts[value.browser] ?? 0) + 1
+      return persist({ counts, positions: Object.fromEntries(positions) })
+    }
+    async function onStart() {
+      const consumer = (await walrus.topic('rows')).consumer('totals')
+      const options = { recordsMax: 5000, waitMs: 50, positions: () => Object.values(state().positions) }
+      consumer.eachBatch(count, options).catch(self.tell.fail)
+      await consumer.lag()
+    }
+    return { onStart, counts: () => state().counts, fail: (error) => Promise.reject(error) }
+  },
 })

@@ -14,6 +14,8 @@ import { subscribeEntities, waitUntil } from './subscriber.actor.js'
 const PARTITIONS = 8
 const TASK_RECORDS = 500
 const OUTPUT_POLL_MS = 10
+/** A backlog's delay is overstated by up to this much. */
+const SAMPLE_MS = 2
 /** The work that filling leaves in the background ends before the clock starts. */
 const SETTLE_MS = 50
 /** Longer than any pause between two commits of a quiet stage. */
@@ -40,8 +42,9 @@ const { way, threads, work }: StagePlan = JSON.parse(planText)
 const walrus = await Walrus.open(directory)
 const input = await walrus.topic<Event>(INPUT, { codec: 'json', partitions: PARTITIONS })
 const output = await walrus.topic<Enriched>(OUTPUT, { codec: 'json', partitions: PARTITIONS })
-const reachOutput = (count: number) =>
-  waitUntil(() => output.offsets().reduce((sum, { next }) => sum + next, 0) >= count, OUTPUT_POLL_MS)
+const sum = (numbers: number[]): number => numbers.reduce((total, one) => total + one, 0)
+const outputEnds = (): number[] => output.offsets().map(({ next }) => next)
+const reachOutput = (count: number) => waitUntil(() => sum(outputEnds()) >= count, OUTPUT_POLL_MS)
 
 async function spawnSubscriber() {
   const actor = await walrus.spawn<typeof import('./subscriber.actor.js')>(
@@ -119,16 +122,12 @@ async function drain(): Promise<void> {
   await running.reach(appended)
 }
 
-/** Reads the next `count` outputs as they come. */
-async function followOutput(count: number, onValue: (value: Enriched, readAt: number) => void): Promise<void> {
+/** Reports when each of the next `count` outputs is read. They must come one at a time. */
+async function followOutput(count: number, onRead: (readAt: number) => void): Promise<void> {
   let left = count
-  for await (const batch of output.read({ from: 'end', follow: true })) {
-    const readAt = nowMs()
-    for (const { value } of batch) {
-      onValue(value, readAt)
-      left--
-    }
-    if (left === 0) return
+  for await (const _ of output.read({ from: 'end', follow: true })) {
+    onRead(nowMs())
+    if (--left === 0) return
   }
 }
 
@@ -146,21 +145,32 @@ const steps = {
     await drain()
     return stop()
   },
-  /** The longest time from a handler's return until a reader has its output, during a backlog. */
+  /** The longest time from a handler's return until its output can be read, during a backlog. The output is read afterwards, so no slow reader counts. */
   async backlogDelayMs(records: number) {
-    let delayMsMax = 0
-    const followed = followOutput(records, ({ handledAt }, readAt) => {
-      delayMsMax = Math.max(delayMsMax, readAt - handledAt!)
-    })
     await fill(records)
+    const starts = outputEnds()
+    const samples: { at: number; ends: number[] }[] = []
     await input.resumeGroup(GROUP)
-    await followed
+    await waitUntil(() => {
+      const ends = outputEnds()
+      samples.push({ at: nowMs(), ends })
+      return sum(ends) >= appended
+    }, SAMPLE_MS)
+    let delayMsMax = 0
+    for (const [partition, from] of starts.entries()) {
+      let seen = 0
+      for await (const batch of output.read({ partition, from }))
+        for (const { offset, value } of batch) {
+          while (samples[seen].ends[partition] <= offset) seen++
+          delayMsMax = Math.max(delayMsMax, samples[seen].at - value.handledAt!)
+        }
+    }
     return delayMsMax
   },
   /** The median time from an append to an idle stage until a reader has its output. */
   async idleDelayMs(records: number) {
     let onRead: (readAt: number) => void
-    const followed = followOutput(records, (_, readAt) => onRead(readAt))
+    const followed = followOutput(records, (readAt) => onRead(readAt))
     const delays: number[] = []
     while (delays.length < records) {
       await sleep(IDLE_MS)
