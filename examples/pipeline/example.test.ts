@@ -26,7 +26,7 @@ const BROWSERS = Object.keys(AGENTS) as (keyof typeof AGENTS)[]
 const browserOf = (id: number) => BROWSERS[id % BROWSERS.length]
 const visitOf = (id: number) => ({ id, url: `https://example.org/pages/${id}?from=mail`, agent: AGENTS[browserOf(id)] })
 const rowOf = (id: number) => ({ id, host: 'example.org', path: `/pages/${id}`, browser: browserOf(id) })
-const until = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 20 })
+const until = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 50 })
 
 const programFiles = () =>
   readdirSync(import.meta.dirname)
@@ -123,7 +123,7 @@ test('after kills under load, each accepted visit is in the database once, and t
   onTestFinished(() => void (isSending = false))
   // A connection may be on its way to a process that is killed, so a client does not wait long for its answer.
   const client = async () => {
-    while (isSending) if ((await send(VISITS_PER_REQUEST, 3000)) === undefined) await setTimeout(20)
+    while (isSending) if ((await send(VISITS_PER_REQUEST, 3000)) === undefined) await setTimeout(200)
   }
   const clients = Promise.all(Array.from({ length: CLIENTS }, client))
 
@@ -155,6 +155,7 @@ test('while the sink is paused, the buffers fill and visits are refused; none of
     expect(requests).toBeLessThan(20_000)
   await rows.resumeGroup('sink')
   await until(async () => expect(await send(200)).toBe(202))
+  await walrus.close()
   await check()
 })
 
