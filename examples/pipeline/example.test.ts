@@ -120,7 +120,9 @@ test('after kills under load, each accepted visit is in the database once, and t
   let running = await start()
   await until(storedCount)
   let isSending = true
-  onTestFinished(() => void (isSending = false))
+  onTestFinished(() => {
+    isSending = false
+  })
   // A connection may be on its way to a process that is killed, so a client does not wait long for its answer.
   const client = async () => {
     while (isSending) if ((await send(VISITS_PER_REQUEST, 3000)) === undefined) await setTimeout(200)
