@@ -8,7 +8,7 @@ export default defineJournaledActor({
   /** @param {typeof initial} event */
   apply: (state, event) => ({ counts: event.counts, positions: { ...state.positions, ...event.positions } }),
   keepEvents: false,
-  commands({ walrus, self }, { state, persist }) {
+  commands({ walrus, fail }, { state, persist }) {
     /** @type {import('walrus-log').DeliverBatch<{ browser: string }>} */
     function count(records, { positions }) {
       const counts = { ...state().counts }
@@ -18,9 +18,9 @@ export default defineJournaledActor({
     async function onStart() {
       const consumer = (await walrus.topic('rows')).consumer('totals')
       const options = { recordsMax: 5000, waitMs: 50, positions: () => Object.values(state().positions) }
-      consumer.eachBatch(count, options).catch(self.tell.fail)
+      consumer.eachBatch(count, options).catch(fail)
       await consumer.lag()
     }
-    return { onStart, counts: () => state().counts, fail: (error) => Promise.reject(error) }
+    return { onStart, counts: () => state().counts }
   },
 })
