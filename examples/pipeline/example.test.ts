@@ -101,6 +101,7 @@ async function pipeline(settings: Record<string, string> = {}) {
       for (const [topic, group] of [
         ['visits', 'enrich'],
         ['rows', 'sink'],
+        ['rows', 'totals'],
       ])
         await until(async () => expect((await (await walrus.topic(topic)).describeGroup(group)).lag).toBe(0))
       const rows = query<{ id: number }>('SELECT * FROM visits ORDER BY id')
@@ -109,7 +110,7 @@ async function pipeline(settings: Record<string, string> = {}) {
       expect(rows).toEqual(expected.map(rowOf))
       const counts = query<{ browser: string; n: number }>('SELECT browser, count(*) AS n FROM visits GROUP BY browser')
       const inDatabase = Object.fromEntries(counts.map(({ browser, n }) => [browser, n]))
-      await until(async () => expect(await totals()).toEqual(inDatabase))
+      expect(await totals()).toEqual(inDatabase)
     },
   }
 }
