@@ -6,10 +6,9 @@ import { rows, visits, walrus } from './log.js'
 /** @param {string} name */
 const file = (name) => new URL(name, import.meta.url)
 
-// Both groups of `rows` must exist before the stage writes, or the first could free rows that the second has not read.
-const sink = rows.consumer('sink')
-const storing = sink.eachBatch(file('sink.js'), { threads: 1, recordsMax: 5000, waitMs: 200 })
-await sink.lag()
+// A buffer keeps a row until all of its groups have read it.
+for (const group of ['sink', 'totals']) await rows.createGroup(group)
+const storing = rows.consumer('sink').eachBatch(file('sink.js'), { threads: 1, recordsMax: 5000, waitMs: 200 })
 const totals = await walrus.spawn(file('totals.js'), { name: 'totals' })
 createServer(async (_, response) => {
   const counts = await totals.ask.counts().catch(console.error)

@@ -19,7 +19,6 @@ export default defineJournaledActor({
       const consumer = (await walrus.topic('rows')).consumer('totals')
       const options = { recordsMax: 5000, waitMs: 50, positions: () => Object.values(state().positions) }
       consumer.eachBatch(count, options).catch(fail)
-      await consumer.lag()
     }
     return { onStart, counts: () => state().counts }
   },

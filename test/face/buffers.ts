@@ -107,6 +107,23 @@ export function bufferTests(host: Host | 'test kit'): void {
     })
   }
 
+  check(
+    'a group that was created keeps its records until it starts, and creating it again moves nothing',
+    async (stage) => {
+      const topic = await stage.open()
+      for (const group of ['a', 'b']) await stage.wait(topic.createGroup(group))
+      const count = await fill(topic)
+      expect(await stage.wait(consume(topic, 'a', count))).toEqual(numbers(0, count))
+      await topic.createGroup('a')
+      await stage.pass()
+      expect(await topic.groups()).toMatchObject([
+        { lag: 0, members: [] },
+        { lag: count, members: [] },
+      ])
+      expect(await stage.wait(consume(topic, 'b', count))).toEqual(numbers(0, count))
+    },
+  )
+
   check('without a group it frees nothing, and says so', async ({ open, peer, pass }) => {
     const topic = await open()
     const count = await fill(topic)

@@ -4,10 +4,7 @@ import { defineActor } from '#actors/index.js'
 /**
  * One thread of the pipeline in `log-many-cores.js`.
  *
- * @typedef {{
- *   append(topic: string, source: number, count: number): Promise<void>,
- *   transform(): Promise<void>
- * }} PipelinePart
+ * @typedef {{ append(topic: string, source: number, count: number): Promise<void> }} PipelinePart
  */
 export default defineActor(
   /** @param {import('#actors/index.js').ActorContext<PipelinePart, undefined>} context */
@@ -19,10 +16,6 @@ export default defineActor(
       await Promise.all(
         Array.from({ length: count }, (_, number) => producers[number % producers.length].append({ source, number })),
       )
-    },
-    async transform() {
-      const [input, output] = await Promise.all([walrus.topic('input'), walrus.topic('output')])
-      void input.consumer('stage').transform(({ value, partition }, tx) => tx.append(output, value, { partition }))
     },
   }),
 )

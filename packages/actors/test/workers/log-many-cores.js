@@ -1,6 +1,7 @@
 // @ts-check
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
+import { setTimeout } from 'node:timers/promises'
 
 // Uses a log with default options on a host that seems to have many cores, and reports what it has found.
 
@@ -31,15 +32,14 @@ const programs = {
   },
   /** An ingest thread and a stage thread for each core, each with a lane to every partition, and an actor on each shared thread. */
   async pipeline() {
-    const [, output, notes] = await Promise.all(['input', 'output', 'notes'].map(topicOf))
-    const [ingests, stages, others] = await Promise.all([
-      spawn(cores, 'pinned'),
-      spawn(cores, 'pinned'),
-      spawn(cores - 1, 'shared'),
-    ])
-    await Promise.all(stages.map((stage) => stage.transform()))
+    const [input, output, notes] = await Promise.all(['input', 'output', 'notes'].map(topicOf))
+    const stage = input.consumer('stage')
+    const staging = stage.transform(new URL('./log-pipeline-stage.js', import.meta.url))
+    const members = async () => (await input.groups())[0]?.members ?? []
+    while ((await members()).filter(({ partitions }) => partitions.length === 1).length < cores)
+      await Promise.race([staging, setTimeout(100)])
+    const [ingests, others] = await Promise.all([spawn(cores, 'pinned'), spawn(cores - 1, 'shared')])
     await Promise.all(ingests.map((ingest, source) => ingest.append('input', source, records)))
-    await Promise.all(stages.map((stage, source) => stage.append('notes', source, cores)))
     await Promise.all(others.map((other, source) => other.append('notes', source, 1)))
     /** The numbers in the output, by source and partition. @type {number[][][]} */
     const numbers = ingests.map(() => Array.from({ length: cores }, () => []))
@@ -52,6 +52,7 @@ const programs = {
       }
       if (count >= cores * records) break
     }
+    await Promise.all([stage.close(), staging])
     return { numbers, notes: notes.offsets().reduce((sum, { next }) => sum + next, 0) }
   },
 }

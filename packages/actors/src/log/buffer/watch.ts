@@ -163,7 +163,7 @@ export class BufferWatch {
     return fill
   }
 
-  /** A look asks only if a producer has sent, a partition is full, or a trim may be due. */
+  /** A look asks only if a partition is full, a quarter of its credit is used, or a trim may be due. */
   #lookLater(watched: Watched): void {
     const { clock, memory } = this.#options
     const { place } = watched
@@ -173,7 +173,7 @@ export class BufferWatch {
     if (!this.#isOpen(place) && this.#watched.delete(slot)) ringClients(memory)
     if (this.#watched.get(slot) !== watched) return
     watched.timer = clock?.after(backoffMs(watched.idleLooks++, PAUSE_MS_MIN, PAUSE_MS_MAX), () => {
-      const isBusy = this.#creditsOf(place).some(({ bytes = 0 }, at) => bytes < 0 || bytes !== watched.credits[at])
+      const isBusy = this.#creditsOf(place).some(({ bytes = 0 }, at) => bytes < 0 || bytes < 0.75 * watched.credits[at])
       const isDue = isBusy || clock.nowMs() - watched.checkedMs >= TRIM_MS
       if (isDue && this.#isOpen(place)) this.check(place).catch(() => {})
       else this.#lookLater(watched)

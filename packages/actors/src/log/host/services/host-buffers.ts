@@ -36,8 +36,8 @@ export async function measureBuffer(
 export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {
   const { memory, machine: clock } = host.client
   const warn = warner('WALRUS_BUFFER_FAILED', host)
-  /** The last measurement of each partition, which holds until one of its ends moves. */
-  const measured = new WeakMap<PartitionPlace, KeptBytes & { first: number; next: number }>()
+  /** The last measurement of each partition, which saves reading its files until it is trimmed or rolls. */
+  const measured = new WeakMap<PartitionPlace, KeptBytes & { first: number; end: SharedPartition['durable'] }>()
   const keeper = new BufferKeeper(log, {
     clock,
     configOf: (key) => targetConfig(host, key),
@@ -50,9 +50,12 @@ export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {
       if (offset > shared.firstOffset) await host.trim(place.slot, offset)
       const { firstOffset: first, durable: end } = shared
       const last = measured.get(place)
-      if (last?.first === first && last.next === end.offset) return last.bytes
+      if (last?.first === first && last.end.offset === end.offset) return last.bytes
+      // What follows an empty partition may be only markers, which do not count.
+      if (last?.first === first && last.end.baseOffset === end.baseOffset && last.bytes > 0)
+        return last.bytes + end.position - last.end.position
       const kept = await host.pool.store.keptBytes(place.directory, first, end, last?.near)
-      measured.set(place, { ...kept, first, next: end.offset })
+      measured.set(place, { ...kept, first, end })
       return kept.bytes
     },
     onFailed({ topic, partition }, error) {
