@@ -21,10 +21,10 @@ test.for(['with', 'without'])(`${passage.title}: a sink %s positions skips only 
     await topic.producer({ partition }).append(value)
   const rows: string[] = []
   const stored = new Map<number, string>()
-  const store = (records: LogRecord<string>[], { positions }: BatchContext): void => {
+  const store = (records: LogRecord<string>[], context: BatchContext): void => {
     if (records.some(({ value }) => value === 'poison')) throw new Error('a constraint is violated')
     for (const { value } of records) rows.push(value)
-    for (const [partition, position] of positions) stored.set(partition, position)
+    if (kind === 'with') for (const [partition, position] of context.positions) stored.set(partition, position)
   }
   const sink = (options: BatchOptions): Promise<WalrusError | undefined> =>
     topic
@@ -35,7 +35,7 @@ test.for(['with', 'without'])(`${passage.title}: a sink %s positions skips only 
     'offsets 0 to 1 of partition 0, offsets 0 to 2 of partition 1',
   )
 
-  const { partition, offset, resumeAt } = (await sink({ recordsMax: 1 }))!
+  const { partition, offset, resumeAt } = (await sink({ recordsMax: 1, retryMs: [] }))!
   const values = { TOPIC: 'rows', GROUP: 'sink', P: partition, OFFSET: offset, NEXT: offset! + 1 }
   async function run(line: string): Promise<string> {
     const words = line.split(' ').map((word) => String(values[word as keyof typeof values] ?? word))
