@@ -415,34 +415,99 @@ export function bufferTests(host: Host | 'test kit'): void {
     },
   )
 
-  check('dead letters and redrives wait for room', async ({ open, until, pass, wait }) => {
-    const [topic, letters] = [await open(), await open('dead', { bufferBytes: 1 })]
-    const handled: number[] = []
-    const handler = ({ value, isRedriven }: { value: Item; isRedriven: boolean }): void => {
-      if (value.number < 0 && !isRedriven) throw new Error('broken')
-      handled.push(value.number)
-    }
-    const options = { retryMs: [], deadLetters: letters.name }
-    for (const number of [-1, -2]) await topic.append(item(number))
-    const failing = topic.consumer('sink')
-    void failing.each(handler, options)
-    await until(async () => (await letters.stats()).records === 1)
-    await pass()
-    await wait(failing.close())
-    expect(await numbersIn(letters)).toEqual([-1])
+  check(
+    'dead letters wait for room, and a redrive makes some although their topic is full too',
+    async ({ open, until, pass, wait }) => {
+      const [topic, letters] = [await open(), await open('dead', { bufferBytes: 1 })]
+      const handled: number[] = []
+      const handler = ({ value, isRedriven }: { value: Item; isRedriven: boolean }): void => {
+        if (value.number < 0 && !isRedriven) throw new Error('broken')
+        handled.push(value.number)
+      }
+      const options = { retryMs: [], deadLetters: letters.name }
+      for (const number of [-1, -2]) await topic.append(item(number))
+      const failing = topic.consumer('sink')
+      void failing.each(handler, options)
+      await until(async () => (await letters.stats()).records === 1)
+      await pass()
+      expect(await numbersIn(letters)).toEqual([-1])
+      const count = await fill(topic)
+      await until(async () => {
+        await letters.redrive()
+        return handled.includes(-2) && handled.includes(count - 1)
+      })
+      expect(sorted(handled)).toEqual(numbers(-2, count))
+      await wait(failing.close())
+    },
+  )
+
+  check('a redrive from an ordinary topic waits for room', async ({ walrus, open, pass, wait }) => {
+    const topic = await open()
+    const letters = await walrus.topic<Item>(`${topic.name}-dead`, { codec: 'json' })
+    await topic.append(item(-1))
+    const fail = () => Promise.reject(new Error('broken'))
+    await wait(topic.consumer('sink', { follow: false }).each(fail, { deadLetters: letters.name }))
     const count = await fill(topic)
     const redriving = track(letters.redrive())
     await pass()
     expect(redriving.isSettled).toBe(false)
-    await letters.alter({ bufferBytes: BUFFER_BYTES })
-    await using consumer = topic.consumer('sink')
-    void consumer.each(handler, options)
+    await wait(consume(topic, 'sink', count))
     await wait(redriving.promise)
-    await until(() => handled.includes(-1))
-    await letters.redrive()
-    await until(() => handled.includes(-2))
-    expect(sorted(handled)).toEqual(numbers(-2, count))
+    expect(await wait(consume(topic, 'sink', 1))).toEqual([-1])
   })
+
+  check(
+    'a transaction stores nothing if the buffer that it waits for is deleted',
+    async ({ walrus, open, pass, wait }) => {
+      const [topic, other] = [await open(), await open('other')]
+      await fill(topic)
+      const waiting = track(walrus.transaction((tx) => [topic, other].map((to) => tx.append(to, item(0)))))
+      await pass()
+      await walrus.deleteTopic(topic.name)
+      await expect(wait(waiting.promise)).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
+      expect(await numbersIn(other)).toEqual([])
+    },
+  )
+
+  check(
+    'concurrent transactions and a stage stay within three times the limit',
+    async ({ walrus, open, pass, wait }) => {
+      const [topic, input] = [await open(), await open('input', { bufferBytes: 1_000_000 })]
+      await input.appendBatch(numbers(0, 100).map((number) => item(number)))
+      const stage = input.consumer('stage', { follow: false }).transform(({ value }, tx) => tx.append(topic, value))
+      const writes = numbers(100, 200).map((number) => walrus.transaction((tx) => tx.append(topic, item(number))))
+      await pass()
+      expect((await topic.stats()).buffer!.fill).toBeLessThan(3)
+      expect(sorted(await wait(drain(topic, 200)))).toEqual(numbers(0, 200))
+      await wait(Promise.all([stage, ...writes]))
+    },
+  )
+
+  check('a transaction needs room in each of its partitions, but not at the same time', async (stage) => {
+    const topic = await stage.open('main', { partitions: 2 })
+    const producers = [0, 1].map((partition) => topic.producer({ partition }))
+    await join(topic, 'sink')
+    for (const producer of producers) await fill(producer)
+    const waiting = track(
+      stage.walrus.transaction((tx) => [0, 1].map((partition) => tx.append(topic, item(-1), { partition }))),
+    )
+    await stage.until(async () => {
+      for (const [partition, producer] of producers.entries()) {
+        await topic.resetGroup('sink', { to: 'end', partition })
+        await fill(producer)
+      }
+      return waiting.isSettled
+    })
+    await waiting.promise
+  })
+}
+
+/** Commits after each read, so that the buffer keeps getting room. */
+async function drain(topic: Topic<Item>, count: number): Promise<number[]> {
+  await using consumer = topic.consumer('sink')
+  const taken: number[] = []
+  while (taken.length < count) for (const { value } of await consumer.read({ wait: true })) taken.push(value.number)
+  return taken
 }
 
 /** Makes the group known to the topic, at its first record. */

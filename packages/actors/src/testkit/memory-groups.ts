@@ -102,7 +102,7 @@ export class MemoryGroups {
       port: memoryTransactionPort(log),
       log: this.#cursors,
       writes,
-      requireRoom: (targets, waitMs) => this.buffers.requireRoom(targets, waitMs),
+      requireRoom: (...request) => this.buffers.requireRoom(...request),
     })
   }
 

@@ -3,8 +3,9 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect, test } from 'vitest'
-import type { Topic } from '#actors/index.js'
+import type { ActorDefinition, Topic } from '#actors/index.js'
 import { until } from '../../../core/test/support/waiting.js'
+import { notingProgram } from '../system/noting-program.js'
 import {
   expectRefusal,
   openInlineLog,
@@ -133,4 +134,38 @@ test('closing the log ends the waits for room', async () => {
 test('a process with a full buffer exits, also after a wait that it has given up', async () => {
   const ended = await runProcess('buffer-idle', { directory: temporaryDirectory() })
   expect(ended).toEqual({ messages: ['TOPIC_FULL'], code: 0 })
+})
+
+test('ready() does not wait for the partition of an earlier record', async () => {
+  const walrus = await openLog()
+  const topic = await walrus.topic<string>('rows', { codec: 'utf8', partitions: 2, bufferBytes: 16_000_000 })
+  const producer = topic.producer()
+  const { partition } = await producer.append('', { key: 'full' })
+  let key = 'other'
+  while ((await producer.append('', { key })).partition === partition) key += '!'
+  await producer.append('x'.repeat(8_000_000), { key: 'full' })
+  await expect(producer.append('', { key: 'full' })).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+  // The main thread's send also returns false when it is time to yield.
+  while (producer.send('', { key }));
+  await producer.ready()
+  expect(producer.send('', { key })).toBe(true)
+})
+
+test('an actor that waits for room does not hold up the close of its log', async () => {
+  const walrus = await openLog()
+  const topic = await walrus.topic<string>('rows', { codec: 'utf8', bufferBytes: 1 })
+  await topic.append('first')
+  const { url, notes } = notingProgram(`
+    import { defineActor } from 'walrus-log'
+    export default defineActor(({ walrus }) => ({
+      async send() {
+        const producer = (await walrus.topic('rows')).producer()
+        note(producer.send('second'))
+        await producer.ready().catch(({ code }) => note(code))
+      },
+    }))`)
+  ;(await walrus.spawn<{ default: ActorDefinition<{ send(): void }, undefined> }>(url)).tell.send()
+  await expect.poll(notes).toEqual(['false'])
+  await walrus.close()
+  expect(notes()).toEqual(['false', 'CLOSED'])
 })

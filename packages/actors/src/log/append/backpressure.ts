@@ -8,7 +8,7 @@ import { HOST_CLIENT } from '../../runtime/memory/layout.js'
 import type { LogClient } from '../client/log-client.js'
 import { endTurn, nextTurn } from '../client/turn.js'
 import { type BufferFill, roomOf } from '../common/buffer.js'
-import { topicFullError } from '../common/errors.js'
+import { closedError, topicFullError } from '../common/errors.js'
 import { blockForRoom } from './blocking-backpressure.js'
 import type { ProducerName } from './producer-identity.js'
 import type { ProducerLanes } from './producer-lanes.js'
@@ -37,6 +37,8 @@ export class Backpressure {
   readonly #ready: (() => void)[] = []
   #queue: QueuedAppend[] | undefined
   #isChecking = false
+  /** Whether the host has confirmed a full buffer since the last call of `ready()`. */
+  #isConfirmedFull = false
   #rechecks = 0
   /** Set only while the answer of `#checkBuffer` is applied. Returns the error for an append that can use only these partitions. */
   #refusalOf: ((partitions: number[]) => unknown) | undefined
@@ -61,6 +63,11 @@ export class Backpressure {
     return this.#queue === undefined && this.#records.hasRoom
   }
 
+  /** A closing log stops its consumers first, so they would free no buffer, and the close would wait for this producer's actor. */
+  get #isStranded(): boolean {
+    return this.#isConfirmedFull && this.#client.isShuttingDown && this.#records.fullPartitions !== undefined
+  }
+
   async whenReady(signal: AbortSignal | undefined): Promise<void> {
     this.#requireAccepting()
     if (this.#name?.isOpening) {
@@ -68,10 +75,12 @@ export class Backpressure {
       this.#requireAccepting()
     }
     this.#records.closeAll()
+    this.#isConfirmedFull = false
     if (isMainThread || this.#hasRoom) await nextTurn()
     while (!this.#hasRoom) {
       this.#requireAccepting()
       signal?.throwIfAborted()
+      if (this.#isStranded) throw closedError()
       this.#checkBuffer()
       // A buffer may stay full for good, and a wait that was given up must not keep the process alive.
       const unsubscribe = signal && whenAborted(signal, () => this.wakeReady())
@@ -114,6 +123,8 @@ export class Backpressure {
       this.#client.doorbell.add(this.#producer)
     }
     const apply = (refusalOf: (partitions: number[]) => unknown): void => {
+      const full = this.#records.fullPartitions
+      this.#isConfirmedFull = full !== undefined && refusalOf(full) !== undefined
       this.#refusalOf = refusalOf
       this.#producer.poll()
       this.#refusalOf = undefined
@@ -137,7 +148,10 @@ export class Backpressure {
 
   /** Wakes the callers of `ready()` if there is room, or if there never will be any. */
   maybeWakeReady(): void {
-    if (this.#ready.length > 0 && (this.#hasRoom || this.#client.isClosed || this.#name?.error !== undefined))
+    if (
+      this.#ready.length > 0 &&
+      (this.#hasRoom || this.#isStranded || this.#client.isClosed || this.#name?.error !== undefined)
+    )
       this.wakeReady()
   }
 

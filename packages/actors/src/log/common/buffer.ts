@@ -6,6 +6,8 @@ export interface PartitionFill {
   bytes: number
   /** The group whose cursor is lowest. Null if the topic has no group. */
   slowestGroup: string | null
+  /** Changes whenever the keeper finds room in the partition. */
+  openings?: number
 }
 
 /** How full a buffer is. This is part of the protocols. */
@@ -33,3 +35,25 @@ export const OVERSHOOT_BYTES_MAX = 16 * 1024 * 1024
 /** How much a partition can still take. It is full at 0 or less. */
 export const roomOf = ({ bufferBytes, partitions }: BufferFill, partition: number): number =>
   bufferBytes / partitions.length - (partitions[partition]?.bytes ?? 0)
+
+/**
+ * One writer's wait for room in several partitions at once. A producer refills each as soon as it is freed, so they may never have room at
+ * the same time. It is enough that each has had room during the wait, and holds less than twice its share.
+ */
+export class AwaitedRoom {
+  /** By partition: its `openings` when the wait began, or null if it had room then. */
+  readonly #seen = new Map<number, number | null | undefined>()
+
+  /** Returns a partition that is still awaited. If there is none, the wait is over. */
+  firstFull(fill: BufferFill, partitions: readonly number[]): number | undefined {
+    const share = fill.bufferBytes / fill.partitions.length
+    const [full] = partitions.filter((partition) => {
+      const room = roomOf(fill, partition)
+      const openings = fill.partitions[partition]?.openings
+      if (!this.#seen.has(partition)) this.#seen.set(partition, room > 0 ? null : openings)
+      return room <= 0 && (room <= -share || this.#seen.get(partition) === openings)
+    })
+    if (full === undefined) this.#seen.clear()
+    return full
+  }
+}

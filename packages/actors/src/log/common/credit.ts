@@ -10,6 +10,8 @@ const wordOf = (bytes: number): number => Math.max(Math.min(Math.ceil(bytes), BY
 
 /** How many more bytes a process may send to a partition of a buffer. The host sets it, and every producer lowers it. */
 export class Credit {
+  /** Set for a lane that sends without credit too. */
+  mayOverdraw = false
   readonly #memory: SharedMemory
   readonly #slot: number
   readonly #at: number
@@ -31,7 +33,8 @@ export class Credit {
 
   /** False once the topic is deleted, so that producers go on and learn that. */
   get isUsedUp(): boolean {
-    return Atomics.load(this.#memory.words, this.#at) < 0 && !new SharedPartition(this.#memory, this.#slot).isDeleted
+    if (Atomics.load(this.#memory.words, this.#at) >= 0) return false
+    return !this.mayOverdraw && !new SharedPartition(this.#memory, this.#slot).isDeleted
   }
 
   charge(bytes: number): void {

@@ -213,7 +213,7 @@ export interface TransactionPort {
 }
 
 /** See `BufferKeeper.requireRoom`. */
-export type RequireRoom = (targets: readonly PartitionKey[], waitMs: number) => Promise<void>
+export type RequireRoom = (batches: readonly TargetedRecords[], waitMs: number, sender: string) => Promise<() => void>
 
 export function tooLargeError(): WalrusError {
   const message = `a transaction can hold at most ${TRANSACTION_BYTES_MAX} bytes of records; split it, or store large values elsewhere`

@@ -55,11 +55,17 @@ export function encodedProducer(
   place: TopicPlace,
   partition?: number,
   producerId?: string,
+  mayOverdraw = false,
 ): OwnProducer<Uint8Array> {
   const config = { ...internStrings(place.config), codec: 'bytes' as const }
-  const producer = new Producer<Uint8Array>(client, { ...place, config }, { partition, producerId }, (closed) => {
-    client.producers.delete(closed)
-  })
+  const producer = new Producer<Uint8Array>(
+    client,
+    { ...place, config },
+    { partition, producerId, mayOverdraw },
+    (closed) => {
+      client.producers.delete(closed)
+    },
+  )
   client.producers.add(producer)
   return producer
 }

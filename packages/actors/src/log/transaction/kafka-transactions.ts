@@ -195,7 +195,8 @@ export class KafkaTransactions implements KafkaTransactionCalls {
       if (before < 0 || (behind > 0 && !hasBatch(name, key, before, count))) return 'sequence'
       if (behind === 0) {
         if (batches.reduce((bytes, { records }) => bytes + records.length, open.bytes) > BYTES_MAX) return 'size'
-        if (config.bufferBytes) await this.#options.requireRoom?.(batches, 0)
+        // An open transaction may never commit, so its batches are not counted.
+        if (config.bufferBytes) (await this.#options.requireRoom?.(batches, 0, ''))?.()
         if (port.freeBytes !== undefined) await ledger.requireDiskRoom(batches)
         const sequenceNext = kafkaSequenceAfter(sequence, count)
         this.#stage(ledger, name, batches, { sequenceNext, ...(isStored(config) && { isStored: true }) })

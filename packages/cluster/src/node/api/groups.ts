@@ -403,7 +403,7 @@ export class GroupApi implements Part {
     })
     const buffers = new BufferKeeper(cursors, nodeBufferPort(this.#options, lease.number))
     const transactions = new TransactionCoordinator({
-      requireRoom: (targets, waitMs) => buffers.requireRoom(targets, waitMs),
+      requireRoom: (...request) => buffers.requireRoom(...request),
       port: this.#options.transactionPort,
       log: cursors,
       writes: kafka.writes,

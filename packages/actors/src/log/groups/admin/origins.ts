@@ -121,7 +121,9 @@ export class Origins {
     // The topic may have been recreated with fewer partitions. In that case the key selects the partition.
     const fixed = partition < place.partitions.length ? partition : undefined
     const name = `${topic}/${fixed}`
-    const producer = this.#producers.get(name) ?? encodedProducer(this.#client, place, fixed)
+    // The topic's group may be waiting for room among these letters. Their own limit bounds what is put back.
+    const mayOverdraw = Boolean(this.#letters.config.bufferBytes)
+    const producer = this.#producers.get(name) ?? encodedProducer(this.#client, place, fixed, undefined, mayOverdraw)
     this.#producers.set(name, producer)
     return producer
   }

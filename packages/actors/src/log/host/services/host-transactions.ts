@@ -32,7 +32,7 @@ export class HostTransactions extends TransactionCoordinator {
 
   constructor(host: HostServices, groups: Omit<TransactionCoordinatorOptions, 'port'>) {
     const writers = new Writers(host)
-    const requireRoom: RequireRoom = async (targets, waitMs) => (await host.bufferKeeper()).requireRoom(targets, waitMs)
+    const requireRoom: RequireRoom = async (...request) => (await host.bufferKeeper()).requireRoom(...request)
     super({ ...groups, requireRoom, port: portOf(host, writers) })
     this.#writers = writers
   }

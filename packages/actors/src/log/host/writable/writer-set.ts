@@ -50,11 +50,11 @@ export class WriterSet {
     if (first !== undefined) this.#add(first)
   }
 
-  /** The writer for a partition that is being opened: the running one with the fewest partitions. */
+  /** The writer for a partition that is being opened: of those that have any, the one with the fewest. An empty one may be unable to start. */
   choose(): SupervisedWriter {
     const alive = this.all.filter(({ hasFailed }) => !hasFailed)
     if (alive.length === 0) return this.#mayStart ? this.start() : this.all[0]
-    return alive.reduce((least, writer) => (writer.load < least.load ? writer : least))
+    return alive.reduce((least, writer) => (writer.load > 0 && writer.load < least.load ? writer : least))
   }
 
   start(): SupervisedWriter {
