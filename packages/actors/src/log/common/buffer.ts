@@ -38,20 +38,23 @@ export const roomOf = ({ bufferBytes, partitions }: BufferFill, partition: numbe
 
 /**
  * One writer's wait for room in several partitions at once. A producer refills each as soon as it is freed, so they may never have room at
- * the same time. It is enough that each has had room during the wait, and holds less than twice its share.
+ * the same time. It is enough that each has had room during the wait.
  */
 export class AwaitedRoom {
   /** By partition: its `openings` when the wait began, or null if it had room then. */
   readonly #seen = new Map<number, number | null | undefined>()
 
-  /** Returns a partition that is still awaited. If there is none, the wait is over. */
-  firstFull(fill: BufferFill, partitions: readonly number[]): number | undefined {
-    const share = fill.bufferBytes / fill.partitions.length
+  /** Returns a partition that is still awaited. If there is none, the wait is over. `isSpent` says that other waiters have used up a partition's last opening. */
+  firstFull(
+    fill: BufferFill,
+    partitions: readonly number[],
+    isSpent?: (partition: number) => boolean,
+  ): number | undefined {
     const [full] = partitions.filter((partition) => {
       const room = roomOf(fill, partition)
       const openings = fill.partitions[partition]?.openings
       if (!this.#seen.has(partition)) this.#seen.set(partition, room > 0 ? null : openings)
-      return room <= 0 && (room <= -share || this.#seen.get(partition) === openings)
+      return room <= 0 && (isSpent?.(partition) || this.#seen.get(partition) === openings)
     })
     if (full === undefined) this.#seen.clear()
     return full
