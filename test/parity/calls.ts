@@ -60,10 +60,10 @@ export async function setScene(walrus: Walrus, name: string) {
   await topic.schedule(-1, { id: 'once', afterMs: DAY_MS })
   await dead.schedule(-2, { id: 'daily', everyMs: DAY_MS })
   await entities.get('a').ask.add()
-  const [consumer, worker, stage] = ['reader', 'worker', 'stage'].map((group) =>
+  const [consumer, worker, stage, batcher] = ['reader', 'worker', 'stage', 'batcher'].map((group) =>
     topic.consumer(group, { follow: false }),
   )
-  await Promise.all([consumer.lag(), worker.lag(), stage.lag()])
+  await Promise.all([consumer.lag(), worker.lag(), stage.lag(), batcher.lag()])
   const actor = await walrus.spawn(sink, { name })
   const subscription = await walrus.subscribe(`${name}.counters`, actor, { group: 'watcher', from: 'end' })
   const stored = await walrus.storedEntities(entities.topic)
@@ -76,7 +76,7 @@ export async function setScene(walrus: Walrus, name: string) {
   runner.closed.catch(() => {})
   await queue.result('done')
   runner.parallel = 0
-  const parts = { producer, consumer, worker, stage, entities, stored, actor, subscription, queue, runner }
+  const parts = { producer, consumer, worker, stage, batcher, entities, stored, actor, subscription, queue, runner }
   return { walrus, name, topic, dead, ...parts }
 }
 
@@ -126,7 +126,9 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'Consumer.each': ({ worker }) => worker.each(() => {}),
   'Consumer.stats': ({ worker }) => worker.stats(),
   'Consumer.transform': ({ stage }) => stage.transform(() => {}),
+  'Consumer.eachBatch': ({ batcher }) => batcher.eachBatch(() => {}),
 
+  'Topic.createGroup': ({ topic }, options) => topic.createGroup('created', options),
   'Topic.describeGroup': ({ topic }, options) => topic.describeGroup('idle', options),
   'Topic.groups': async ({ topic }, options) => (await topic.groups(options)).map(({ group, lag }) => [group, lag]),
   'Topic.stats': async ({ topic }, options) => {

@@ -137,6 +137,10 @@ const calls: Record<string, (unset: object) => unknown> = {
   },
   EachOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, unset),
   TransformOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).transform(() => {}, unset),
+  'Consumer.transform(options)': async (unset) =>
+    (await topicOf()).consumer('group', { follow: false }).transform(() => {}, unset),
+  BatchOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).eachBatch(() => {}, unset),
+  ThreadOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, unset),
   TransactionRecordOptions: async (unset) => {
     const topic = await topicOf()
     await logOf().transaction((tx) => tx.append(topic, 'a', unset))

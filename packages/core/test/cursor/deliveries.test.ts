@@ -46,7 +46,7 @@ describe('the retry scheduler', () => {
     if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
-  it("keeps those rules in a stage's thread, which delays a commit by at most 200 ms, and not at all after a lone record", async () => {
+  it("keeps those rules in a stage's thread, which delays a commit by at most 150 ms, and not at all after a lone record", async () => {
     const usual = { from: 1, seeds: STAGE_SEEDS, only: 'deliveries' }
     const { failed, counts } = await runSeeds(usual, (seed, counts, trace) =>
       new DeliveryStory(seed, counts, trace, true).run(),
