@@ -25,13 +25,14 @@ const FORWARDING = 'actors/log/forward/forwarding.actor'
 const STARTS = [
   { weight: 20, modules: [INDEX] },
   { weight: 20, modules: OPEN },
+  { weight: 4, modules: [INDEX, 'actors/system/start-system'] },
+  { weight: 2, modules: [...OPEN, QUEUE, 'actors/log/host/remote/shared-host', 'cluster/shared/local-socket'] },
   ...[
-    [INDEX, 'actors/system/start-system'],
+    [...OPEN, 'actors/log/groups/each/each-run'],
     [ACTOR, INDEX],
-    [ACTOR, ...ATTACH, 'actors/entities/runner.actor'],
+    [ACTOR, ...ATTACH, 'actors/system/system-member', 'actors/entities/runner.actor'],
     [...OPEN, 'actors/log/host/writable/inline-hosting'],
     [...OPEN, QUEUE, QUEUE_SERVICE],
-    [...OPEN, QUEUE, 'actors/log/host/remote/shared-host', 'cluster/shared/local-socket'],
     [...OPEN, 'actors/log/host/remote/cluster-hosting', 'cluster/client/cluster'],
     [...OPEN, 'actors/log/host/read-only/read-only-host', 'command/main'],
     [...OPEN, 'store/index'],

@@ -216,7 +216,7 @@ export class EntityReminders implements ReminderStore {
     let [kept, refusal] = [answer, error]
     try {
       // Copy the answer now, because the handler's code may modify it before it is sent.
-      if (takesOriginal && typeof answer === 'object') [kept] = this.#kernel.outbox.copy([answer]).args
+      if (takesOriginal && typeof answer === 'object') [kept] = this.#kernel.outbox.copy([answer], 'entity').args
     } catch (cause) {
       refusal = unsendableError(message.method, cause)
     }

@@ -5,7 +5,7 @@ import { WalrusError } from '@walrus-log/core'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
 import { DeferredAnswer } from '../system/kernel/deferred-answer.js'
 import type { End, Hooks } from '../system/kernel/definition.js'
-import { toError } from '../system/kernel/errors.js'
+import { isCancellation, toError } from '../system/kernel/errors.js'
 import { isThenable } from '../system/kernel/lifecycle.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import { type AnyContext, type CommandOperations, commandContext } from './command-context.js'
@@ -266,7 +266,9 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
         for (let turn = 0; turn < ANSWER_TURNS; turn++) await undefined
         // If the actor is resumed instead of restarted, the kernel resumes delivering messages.
         this.#pausedBy &= ~FAILING
-        if (isByHandler && !this.#isOver) this.#store.onRefused()
+        // A cancellation does not fail the actor, so the kernel would not resume it.
+        if (isCancellation(error) && this.#pausedBy === 0) this.#context.resume()
+        else if (isByHandler && !this.#isOver) this.#store.onRefused()
         reject(error)
       }
       this.#require().wait({ release: () => void fail(), fail: () => void fail() })

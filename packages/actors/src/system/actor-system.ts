@@ -5,7 +5,6 @@ import type { ActorDefinition, End, WatchOptions } from './kernel/definition.js'
 import type { ActorRef } from './kernel/ref.js'
 import type { ActorSystemSnapshot } from './snapshot.js'
 import { type ActorSystemHandle, copySystemHandle } from './system-handle.js'
-import { SystemMember } from './system-member.js'
 import type { ActorSystemOptions, CloseOptions } from './system-options.js'
 import { type SystemPart, systemClosedError } from './system-part.js'
 
@@ -62,7 +61,9 @@ export class ActorSystem {
 
   /** Attaches this thread to a system that another thread of this process started. Rejects with `CLOSED` if it is closed. */
   static async attach(handle: ActorSystemHandle): Promise<ActorSystem> {
-    return new ActorSystem(await SystemMember.join(copySystemHandle(handle)))
+    const copy = copySystemHandle(handle)
+    const { SystemMember } = await loadPart(() => import('./system-member.js'))
+    return new ActorSystem(await SystemMember.join(copy))
   }
 
   /** A handle that another thread of this process passes to `ActorSystem.attach`. Valid until the system is closed. */

@@ -1,7 +1,7 @@
 import type { ActorEvent } from './kernel/events.js'
 import type { Kernel } from './kernel/kernel.js'
 import { kernelMaker, type PartOptions, SystemPart } from './system-part.js'
-import type { MakeKernel, ThreadRuntime } from './threads/actor-thread.js'
+import type { MakeKernel, ThreadRuntime } from './threads/wire-thread.js'
 
 /**
  * Creates this thread's part of a system. `wire` creates the kernel with `makeKernel`, and connects it to a transport and a loop. With

@@ -24,9 +24,9 @@ import {
 import type { ActorSystemHandle, SystemThreadData, ThreadsLog } from './system-handle.js'
 import type { CloseOptions, FilledSystemOptions } from './system-options.js'
 import { type SystemPart, stopTimeout } from './system-part.js'
-import { wireThread } from './threads/actor-thread.js'
 import type { ThreadEvent } from './threads/thread-events.js'
 import { ThreadHost } from './threads/thread-host.js'
+import { wireThread } from './threads/wire-thread.js'
 import { ActorMemory } from './transport/actor-memory.js'
 
 /** How long a thread has to return its snapshot before it is shown as silent. */
@@ -62,7 +62,7 @@ export class SystemHost {
     this.#onEvent =
       onEvent && ((event) => ('path' in event && event.path === '' ? undefined : notifyUser(onEvent, event)))
     const system = newPortName()
-    const memory = ActorMemory.allocate(options.memoryBytes, options.polling)
+    const memory = ActorMemory.allocate(options.memoryBytes, options.polling, system)
     this.#letters = new LetterCounts(memory)
     this.handle = {
       kind: 'walrus-actor-system-handle',

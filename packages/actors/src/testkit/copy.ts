@@ -1,9 +1,26 @@
-import { decodeError, encodeError, isError, isPlainObject, shown, WalrusError } from '@walrus-log/core'
-import { bodyKindOf } from '../runtime/messages/body-classes.js'
+import { decodeError, encodeError, isError, isPlainObject, isUrlObject, shown, WalrusError } from '@walrus-log/core'
+import { bodyKindOf, bodyOf } from '../runtime/messages/body-classes.js'
+import {
+  type Binary,
+  emptyAll,
+  handOverOf,
+  isBinary,
+  type SentAs,
+  sharedWithEntityError,
+} from '../runtime/messages/hand-over.js'
 import { builtInClass } from '../runtime/messages/kinds.js'
+import { memoryOf, noteArrived } from '../runtime/messages/transfer.js'
 import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
+
+/** One message that is being copied. */
+interface Sending {
+  readonly onRef: OnRef
+  readonly as: SentAs
+  /** The copy of each buffer that the message moves. The originals are emptied only once all of the message has been copied. */
+  readonly moved: Map<ArrayBuffer, ArrayBuffer>
+}
 
 /** A value nested deeper than this is treated as circular, as it is when sent between real threads. */
 const DEPTH_MAX = 500
@@ -14,34 +31,38 @@ const ORDINARY = { enumerable: true, writable: true, configurable: true }
  * errors become plain errors with their code and fields. `onRef` returns the receiver's ref. Throws `INVALID_ARGUMENT`, whose `field` is
  * the path of the part that cannot be sent.
  */
-export function copySent<Value>(value: Value, onRef: OnRef, path: string): Value {
+export function copySent<Value>(value: Value, onRef: OnRef, path: string, as: SentAs = 'message'): Value {
+  const sending: Sending = { onRef, as, moved: new Map() }
+  let copied: unknown
   try {
-    return copy(value, onRef, '', 0) as Value
+    copied = copy(value, sending, '', 0)
   } catch {
     // Repeat the copy with paths, for the error. The first attempt omits them, because they take longer to build than the copy.
-    return copy(value, onRef, path, 0) as Value
+    copied = copy(value, sending, path, 0)
   }
+  emptyAll(sending.moved.keys())
+  return copied as Value
 }
 
 /** With an empty `path`, no paths are built for nested values. */
-function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknown {
+function copy(value: unknown, sending: Sending, path: string, depth: number): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw notSent(value, path)
   // A lone surrogate has no UTF-8 encoding, and is replaced.
   if (typeof value === 'string') return /\p{Surrogate}/u.test(value) ? Buffer.from(value).toString() : value
   if (typeof value !== 'object' || value === null) return value
-  if (isActorRef(value)) return onRef(value)
+  if (isActorRef(value)) return sending.onRef(value)
   if (depth > DEPTH_MAX) throw notSent(value, `${path.slice(0, 100)}…`)
   if (isPlainObject(value)) {
     const copied: Record<string, unknown> = {}
     for (const name of Object.keys(value)) {
-      const each = copy((value as typeof copied)[name], onRef, path && `${path}.${name}`, depth + 1)
+      const each = copy((value as typeof copied)[name], sending, path && `${path}.${name}`, depth + 1)
       // Assigning this key would change the prototype.
       if (name === '__proto__') Object.defineProperty(copied, name, { ...ORDINARY, value: each })
       else copied[name] = each
     }
     return copied
   }
-  const member = (each: unknown, step: string): unknown => copy(each, onRef, path && path + step, depth + 1)
+  const member = (each: unknown, step: string): unknown => copy(each, sending, path && path + step, depth + 1)
   switch (builtInClass(value)) {
     case 'Array': {
       const copied: unknown[] = []
@@ -58,8 +79,27 @@ function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknow
     case 'Set':
       return new Set([...(value as Set<unknown>)].map((each) => member(each, '.values()')))
     default:
-      return copyLeaf(value, path)
+      if (sending.as === 'args' && isUrlObject(value)) return new URL(value.href)
+      return (isBinary(value) && maybeHandOver(value, sending, path)) || copyLeaf(value, path)
   }
+}
+
+function maybeHandOver(value: Binary, { as, moved }: Sending, path: string): Binary | undefined {
+  const how = handOverOf(value, as)
+  if (how === 'copy') return undefined
+  if (as === 'entity') throw sharedWithEntityError(path)
+  const original = memoryOf(value) as ArrayBuffer
+  const memory = moved.get(original) ?? structuredClone(original)
+  if (how === 'move') moved.set(original, memory)
+  const handed = ArrayBuffer.isView(value) ? viewLike(value, memory) : memory
+  noteArrived(handed)
+  return handed
+}
+
+function viewLike(view: ArrayBufferView, memory: ArrayBuffer): ArrayBufferView {
+  if (Buffer.isBuffer(view)) return Buffer.from(memory, view.byteOffset, view.length)
+  const View = view.constructor as Uint8ArrayConstructor
+  return new View(memory, view.byteOffset, (view as Partial<Uint8Array>).length ?? view.byteLength)
 }
 
 function copyLeaf(value: object, path: string): unknown {
@@ -68,8 +108,12 @@ function copyLeaf(value: object, path: string): unknown {
     // Copying a detached buffer throws.
     if (Object.getPrototypeOf(value) === Buffer.prototype) return Buffer.from(value as Buffer)
     if (kind === 'Uint8Array') return new Uint8Array(value as Uint8Array)
-    if (kind === 'Date' || kind === 'RegExp' || kind === 'ArrayBuffer' || bodyKindOf(value) >= 0)
-      return structuredClone(value)
+    if (kind === 'Date' || kind === 'RegExp' || kind === 'ArrayBuffer') return structuredClone(value)
+    if (bodyKindOf(value) >= 0) {
+      // A structured clone would share the memory of a view on a `SharedArrayBuffer`.
+      const { buffer, byteOffset, byteLength } = value as ArrayBufferView
+      return bodyOf(new Uint8Array(buffer, byteOffset, byteLength).slice().buffer, bodyKindOf(value))
+    }
   } catch {
     throw notSent(value, path)
   }

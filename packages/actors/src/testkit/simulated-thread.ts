@@ -1,7 +1,9 @@
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
+import { handOverOf, isBinary, MOVED_BYTES_PER_BYTE, type SentAs } from '../runtime/messages/hand-over.js'
+import { setRelaying } from '../runtime/messages/transfer.js'
 import { type ActorId, type Address, addressKey } from '../system/kernel/address.js'
-import type { ControlMessage, KernelServices, Outbox } from '../system/kernel/contract.js'
+import type { AskFlags, ControlMessage, KernelServices, Outbox } from '../system/kernel/contract.js'
 import { ANSWER, control } from '../system/kernel/control.js'
 import type { End } from '../system/kernel/definition.js'
 import type { ActorEvent } from '../system/kernel/events.js'
@@ -34,6 +36,7 @@ export class SimulatedLane {
 export interface SimulatedThreads {
   readonly laneBytes: number
   readonly walrus: unknown
+  readonly askFlags: AskFlags
   nowMs(): number
   random(): number
   lane(from: number, to: number): SimulatedLane
@@ -82,6 +85,10 @@ export class SimulatedThread implements KernelServices, Outbox {
     this.thread = thread
     this.#threads = threads
     this.kernel = new Kernel(this, { onEvent: (event) => threads.onEvent(thread, event) })
+  }
+
+  get askFlags(): AskFlags {
+    return this.#threads.askFlags
   }
 
   nowMs(): number {
@@ -144,7 +151,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     const credit = this.#creditFor(to)
     if (credit.bytes >= to.mailboxBytes || lane.bytes >= this.#threads.laneBytes) return false
     const copied = copySent([...args], (ref) => this.#refIn(to.thread, ref), 'args')
-    const bytes = MESSAGE_BYTES + sizeOf(args)
+    const bytes = MESSAGE_BYTES + sizeOfCopy(copied)
     credit.bytes += bytes
     credit.messages++
     lane.bytes += bytes
@@ -152,14 +159,14 @@ export class SimulatedThread implements KernelServices, Outbox {
     return true
   }
 
-  control(thread: number, message: ControlMessage): void {
+  control(thread: number, message: ControlMessage, as: SentAs = 'args'): void {
     if (this.isEnded || this.#threads.isGone(thread)) return
-    const copied = copySent([...message], (ref) => this.#refIn(thread, ref), 'message')
+    const copied = copySent([...message], (ref) => this.#refIn(thread, ref), 'message', as)
     this.#threads.lane(this.thread, thread).parcels.push({ control: copied })
   }
 
-  answer(thread: number, ask: number, value: unknown): void {
-    this.control(thread, control(ANSWER, ask, value))
+  answer(thread: number, ask: number, value: unknown, as: SentAs = 'message'): void {
+    this.control(thread, control(ANSWER, ask, value), as)
   }
 
   whenRoom(to: Address, wake: () => void): void {
@@ -182,8 +189,9 @@ export class SimulatedThread implements KernelServices, Outbox {
     this.#threads.thread(from)?.onBegun(receipt, bytes)
   }
 
-  copy(args: readonly unknown[]): { args: unknown[]; bytes: number } {
-    return { args: copySent([...args], (ref) => ref, 'args'), bytes: sizeOf(args) }
+  copy(args: readonly unknown[], as?: SentAs): { args: unknown[]; bytes: number } {
+    const copied = copySent([...args], (ref) => ref, 'args', as)
+    return { args: copied, bytes: sizeOfCopy(copied) }
   }
 
   isGone(thread: number): boolean {
@@ -250,11 +258,21 @@ export class SimulatedThread implements KernelServices, Outbox {
   }
 }
 
-/** The approximate size of a message's arguments, in bytes. */
+/** The approximate size of a message's arguments, in bytes. What was moved counts as it would for a relay. */
+function sizeOfCopy(args: unknown[]): number {
+  const before = setRelaying(true)
+  const bytes = sizeOf(args)
+  setRelaying(before)
+  return bytes
+}
+
 function sizeOf(value: unknown): number {
   if (typeof value === 'string') return 8 + value.length
-  if (ArrayBuffer.isView(value)) return 8 + value.byteLength
   if (typeof value !== 'object' || value === null) return 8
+  if (isBinary(value)) {
+    const share = { copy: 1, move: 1 / MOVED_BYTES_PER_BYTE, share: 0 }[handOverOf(value, 'message')]
+    return 8 + Math.floor(share * value.byteLength)
+  }
   let bytes = 8
   const members = types.isMap(value) || types.isSet(value) ? [...value] : Object.values(value)
   for (const member of members) bytes += sizeOf(member)

@@ -8,6 +8,7 @@ import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import { ActorPlacement } from './placement.js'
 import { seededRandom } from './random.js'
+import { SimulatedAskFlags } from './simulated-ask-flags.js'
 import { SimulatedLane, SimulatedThread, type SimulatedThreads } from './simulated-thread.js'
 import { TestProbe } from './test-probe.js'
 import { unsettledIn } from './unsettled.js'
@@ -96,6 +97,7 @@ export class TestSystem {
     this.#threadParts = {
       laneBytes,
       walrus,
+      askFlags: new SimulatedAskFlags(),
       nowMs: () => this.#nowMs,
       random: this.#random,
       lane: (from, to) => this.#lane(from, to),

@@ -1,8 +1,8 @@
+import { loadPart } from '../runtime/load-part.js'
 import { ActorSystem } from '../system/actor-system.js'
 import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorSystemHandle } from '../system/system-handle.js'
 import type { SystemHost } from '../system/system-host.js'
-import { setMembersWalrus } from '../system/system-member.js'
 import type { CloseOptions } from '../system/system-options.js'
 import { type ListedSubscription, SystemPart } from '../system/system-part.js'
 import { type AttachLog, LazyWalrus } from './lazy-walrus.js'
@@ -63,6 +63,7 @@ export class LogActors {
 
   async #join(): Promise<ActorSystem> {
     try {
+      const { setMembersWalrus } = await loadPart(() => import('../system/system-member.js'))
       const system = await ActorSystem.attach(this.handle)
       setMembersWalrus(this.handle.system, new LazyWalrus(this.#log!, this.#attach))
       return system

@@ -5,7 +5,7 @@ import { refs } from './transport-refs.js'
 /**
  * A minimal kernel with a single actor, whose handlers are `methods`.
  * @param {import('#actors/system/kernel/contract.js').KernelServices} services
- * @returns {import('#actors/system/threads/actor-thread.js').ThreadKernel}
+ * @returns {import('#actors/system/threads/wire-thread.js').ThreadKernel}
  */
 export function makeStubKernel(services) {
   const { outbox } = services

@@ -22,10 +22,11 @@ export class LocalAnswers {
     if (isPrimitive(value)) return this.#add(envelope, message.batchIndex, value)
     const { thread, outbox } = this.#kernel
     try {
-      if (envelope.from === thread) return this.#add(envelope, message.batchIndex, outbox.copy([value]).args[0])
+      if (envelope.from === thread)
+        return this.#add(envelope, message.batchIndex, outbox.copy([value], 'entity').args[0])
       // Send this answer immediately and on its own, because its value has to be copied now and the copy may fail.
       this.#send()
-      outbox.answer(envelope.from, envelope.ask, [message.batchIndex, value] satisfies MessageOutcomes)
+      outbox.answer(envelope.from, envelope.ask, [message.batchIndex, value] satisfies MessageOutcomes, 'entity')
     } catch (cause) {
       this.refuse(message, unsendableError(message.method, cause))
     }

@@ -113,7 +113,7 @@ export class LocalRoute extends EntityRoute {
     // Check the arguments now, so that one that cannot be sent fails only this call and not its whole batch.
     const isOwn = ownBytes !== undefined && areAllPlain(given)
     const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
-    const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
+    const copied = bytes < 0 ? this.kernel.outbox.copy(given, 'entity') : undefined
     call.method = method
     call.args = copied?.args ?? given
     call.mark = mark

@@ -3,6 +3,7 @@ import { bodyOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { unpackNatively } from '../../runtime/messages/native-unpacking.js'
 import { addExtension, Packr } from '../../runtime/messages/packr.js'
+import { isSharedView } from '../../runtime/messages/transfer.js'
 import { isOpaque, mapError, opaqueError } from './opaque.js'
 import { StoredMap } from './stored-map.js'
 
@@ -83,6 +84,7 @@ const KNOWN = new Set<unknown>([Date.prototype, Buffer.prototype, Uint8Array.pro
 
 /** Returns the object to pack in place of `value`, as msgpackr knows only its own realm's classes. Throws `OpaqueFound` if it cannot be stored. */
 function storedAs(value: object): unknown {
+  if (isSharedView(value)) throw new OpaqueFound(value)
   if (KNOWN.has(Object.getPrototypeOf(value))) return value
   if (!hasJson(value)) {
     if (isOpaque(value)) throw new OpaqueFound(value)

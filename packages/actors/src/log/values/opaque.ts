@@ -3,6 +3,7 @@ import { isError, tagOf, WalrusError } from '@walrus-log/core'
 import { bodyKindOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { describeObject, stepTo } from '../../runtime/messages/naming.js'
+import { isSharedView } from '../../runtime/messages/transfer.js'
 
 /** `findMember` gives up beyond this depth or number of objects. */
 const DEPTH_MAX = 100
@@ -22,6 +23,13 @@ export function isOpaque(value: object): boolean {
 
 /** `root` is the name of the whole value in the message. */
 export function opaqueError(value: object, whole: unknown, root: string): WalrusError {
+  if (types.isSharedArrayBuffer(value) || isSharedView(value))
+    return refusal(
+      (member) => member === value,
+      'is shared memory, which can change at any time; store a copy of its content',
+      whole,
+      root,
+    )
   const remedy = types.isPromise(value)
     ? 'await it first'
     : ArrayBuffer.isView(value)

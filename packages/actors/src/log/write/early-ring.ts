@@ -1,7 +1,7 @@
 import { isSleeping } from '../../runtime/lanes/doorbell.js'
+import { HitRate } from '../../runtime/lanes/hit-rate.js'
 import { CLIENT_DOORBELL_AT, clientAt, LANE_CLIENT_AT, laneAt } from '../../runtime/memory/layout.js'
 import { ringLaneProducer } from '../lanes/writer-lane.js'
-import { HitRate } from './hit-rate.js'
 
 const NONE = -1
 

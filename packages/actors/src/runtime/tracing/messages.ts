@@ -31,18 +31,3 @@ export function beginHandling(method: string, trace: TraceHeaders, attributes?: 
     links,
   })
 }
-
-/** The prefix on the name of a traced message between threads. The trace travels as an extra argument, so transports need not know of it. */
-const TRACED = '\0traced '
-
-export function markAsTraced(method: string): string {
-  return TRACED + method
-}
-
-export function isMarkedAsTraced(method: string): boolean {
-  return method.charCodeAt(0) === 0 && method.startsWith(TRACED)
-}
-
-export function withoutMark(method: string): string {
-  return method.slice(TRACED.length)
-}

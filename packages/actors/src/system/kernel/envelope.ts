@@ -14,6 +14,18 @@ export interface TimerCall {
   call: (() => unknown) | undefined
 }
 
+/** Names one of the `AskFlags`, in a form that a message can carry. */
+export type AskFlag = readonly [at: number, value: number]
+
+/** The attachment of an ask that its sender can cancel. */
+export interface Cancellable {
+  readonly flag: AskFlag
+  readonly trace: TraceHeaders | undefined
+}
+
+/** What follows a message through every router and forward. Most messages have none. */
+export type Attachment = TraceHeaders | Cancellable | undefined
+
 /** A message. A mailbox is a linked list of envelopes, and allocates nothing else. */
 export class Envelope {
   next: Envelope | null = null
@@ -25,8 +37,7 @@ export class Envelope {
   readonly ask: number
   receipt: number
   readonly bytes: number
-  /** The trace in which the message was sent. */
-  trace: TraceHeaders | undefined
+  attachment: Attachment
 
   constructor(method: string, args: unknown[], from: number, ask: number, receipt: number, bytes: number) {
     this.method = method
@@ -36,6 +47,27 @@ export class Envelope {
     this.receipt = receipt
     this.bytes = bytes
   }
+}
+
+export function flagOf({ attachment }: Envelope): AskFlag | undefined {
+  return (attachment as Cancellable | undefined)?.flag
+}
+
+/** The trace in which the message was sent. */
+export function traceOf({ attachment }: Envelope): TraceHeaders | undefined {
+  return attachment !== undefined && 'flag' in attachment ? attachment.trace : attachment
+}
+
+/** Between threads, an attachment travels as a further argument, so transports need not know of it. The message's name then has this prefix. */
+export const ATTACHED = '\0attached '
+
+/** Returns the message as it was before its attachment became an argument. */
+export function withAttachmentTaken(received: Envelope): Envelope {
+  if (received.method.charCodeAt(0) !== 0 || !received.method.startsWith(ATTACHED)) return received
+  const { method, args, from, ask, receipt, bytes } = received
+  const envelope = new Envelope(method.slice(ATTACHED.length), args.slice(0, -1), from, ask, receipt, bytes)
+  envelope.attachment = args.at(-1) as Attachment
+  return envelope
 }
 
 /** The overhead counted for each same-thread message, roughly the size of its envelope. */

@@ -11,6 +11,29 @@ export function toError(thrown: unknown): Error {
   }
 }
 
+/** The reason of an `askSignal` whose ask was cancelled. */
+export class Cancelled extends Error {
+  override name = 'AbortError'
+
+  constructor() {
+    super('the ask was cancelled')
+  }
+}
+
+/** Libraries wrap a signal's reason in errors of their own, and Node's calls do too. */
+const CAUSES_MAX = 4
+
+/** Whether a handler has only given up because its ask was cancelled. */
+export function isCancellation(thrown: unknown): boolean {
+  try {
+    for (let error = thrown, depth = 0; isError(error) && depth <= CAUSES_MAX; error = error.cause, depth++)
+      if (error instanceof Cancelled) return true
+  } catch {
+    // A handler can throw an object whose getters throw.
+  }
+  return false
+}
+
 type SentError = ReturnType<typeof encodeError>
 
 /** Encodes an `End` for another kernel. */

@@ -391,11 +391,14 @@ export class Lifecycle {
     cell.inFlight = 0
     const { current } = cell
     cell.current = null
-    if (current !== null) this.#kernel.post.refuse(current, errorOf(current.method))
-    if (cell.overlap === null) return
-    const { overlapping } = cell
+    if (current === null && cell.overlap === null) return
+    const running = current === null ? cell.overlapping : [current, ...cell.overlapping]
     cell.overlap = null
-    for (const envelope of overlapping) this.#kernel.post.refuse(envelope, errorOf(envelope.method))
+    for (const envelope of running) {
+      const error = errorOf(envelope.method)
+      this.#kernel.askSignals.close(envelope, error)
+      this.#kernel.post.refuse(envelope, error)
+    }
   }
 
   /** Called when the thread leaves the system. Queued messages are counted as undelivered, and senders that wait for room are woken. */

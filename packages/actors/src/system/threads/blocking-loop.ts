@@ -1,4 +1,5 @@
 import { KeepAlive, ring, sleepUntilRung, spinForWork } from '../../runtime/lanes/doorbell.js'
+import { HitRate } from '../../runtime/lanes/hit-rate.js'
 import { asMicrotask } from '../../runtime/microtask.js'
 import { performance, setImmediate, setTimeout } from '../../runtime/timers.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
@@ -22,6 +23,7 @@ export class BlockingLoop implements Loop {
   readonly #bellAt: number
   readonly #heartbeatAt: number
   readonly #keepAlive = new KeepAlive()
+  readonly #spins = new HitRate()
   #isRunWanted = false
   #runAtMs = Number.POSITIVE_INFINITY
   #isClosed = false
@@ -94,10 +96,18 @@ export class BlockingLoop implements Loop {
       setTimeout(this.#turnBound, OPEN_MS)
       return
     }
-    if (!this.#hasWork() && !(this.#memory.isPolling && spinForWork(this.#hasWork))) {
+    if (!this.#hasWork() && !this.#maybeSpin()) {
       const inMs = this.#runAtMs === Number.POSITIVE_INFINITY ? undefined : this.#runAtMs - performance.now()
       if (inMs === undefined || inMs > 0) sleepUntilRung(this.#memory.words, this.#bellAt, this.#hasWork, inMs)
     }
     this.#turn()
+  }
+
+  /** Returns whether a spin has found work. */
+  #maybeSpin(): boolean {
+    if (!this.#memory.isPolling || !this.#spins.shouldTry()) return false
+    const isHit = spinForWork(this.#hasWork)
+    this.#spins.note(isHit)
+    return isHit
   }
 }

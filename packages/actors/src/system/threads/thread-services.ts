@@ -5,6 +5,7 @@ import type { KernelServices } from '../kernel/contract.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
 import { THREAD_DOORBELL_AT, threadAt } from '../transport/layout.js'
 import type { PlaceOptions } from '../transport/system-messages.js'
+import { SharedAskFlags } from './ask-flags.js'
 import type { Loop } from './loop.js'
 
 /** Thread management. Thread 0 implements it, and other threads delegate to thread 0. */
@@ -16,12 +17,14 @@ export interface Threads {
 
 export class ThreadServices implements KernelServices {
   readonly outbox: LaneTransport
+  readonly askFlags: SharedAskFlags
   readonly #loop: Loop
   readonly #threads: Threads
   readonly #walrus: (() => unknown) | undefined
 
   constructor(transport: LaneTransport, loop: Loop, threads: Threads, walrus?: () => unknown) {
     this.outbox = transport
+    this.askFlags = new SharedAskFlags(transport, loop)
     this.#loop = loop
     this.#threads = threads
     this.#walrus = walrus
