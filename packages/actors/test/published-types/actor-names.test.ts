@@ -121,7 +121,7 @@ test('an option and its deprecated alias must not differ', () =>
 test('the error for an unknown option suggests no deprecated name', () =>
   withTestKit(async ({ walrus }) => {
     const { ask } = await walrus.spawn(silent)
-    expect(() => ask.with({ time: 1 } as never)).toThrow(/the options are timeoutMs, signal$/)
+    expect(() => ask.with({ time: 1 } as never)).toThrow(/the options are timeoutMs, signal, cancel, onFull$/)
   }))
 
 test('a snapshot and the metrics count undelivered messages under both names', async () => {

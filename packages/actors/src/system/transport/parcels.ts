@@ -28,6 +28,7 @@ export class Parcels {
   readonly #in = new Map<string, MessagePort>()
   /** The parcels that were read before their entries. */
   readonly #early = new Map<string, object[]>()
+  #isClosed = false
 
   constructor(memory: ActorMemory, thread: number, life: number) {
     this.#memory = memory
@@ -94,6 +95,7 @@ export class Parcels {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#stopAccepting()
     this.#channel.close()
     for (const port of this.#in.values()) port.close()
@@ -109,7 +111,7 @@ export class Parcels {
   }
 
   #find(source: MessagePort | BroadcastChannel | undefined, wanted: string): object[] | undefined {
-    while (source !== undefined) {
+    while (source !== undefined && !this.#isClosed) {
       const posted = receiveMessageOnPort(source as MessagePort)?.message as Posted | undefined
       if (posted === undefined) break
       if (posted[0] === wanted) return posted[1]
