@@ -24,7 +24,7 @@ export function isBinary(value: object): value is Binary {
 export function handOverOf(value: Binary, as: SentAs): 'move' | 'share' | 'copy' {
   const memory = memoryOf(value)
   if (!types.isSharedArrayBuffer(memory)) {
-    const isWhole = value.byteLength === memory.byteLength && memory.byteLength > 0
+    const isWhole = memory.byteLength > 0 && value.byteLength === memory.byteLength
     return as === 'message' && isWhole && isMarked(value) ? 'move' : 'copy'
   }
   if (value === memory || isMarked(value)) return 'share'

@@ -15,6 +15,7 @@ import {
 import { IncarnationContext } from './context.js'
 import { CHILD_ENDED, CHILD_ENDING, CHILD_FAILED, control } from './control.js'
 import type { End, Hooks } from './definition.js'
+import { KILL_GRACE_MS } from './endings.js'
 import { endToSend, errorToSend, failedError, stoppedError, toError } from './errors.js'
 import type { KernelParts } from './parts.js'
 
@@ -285,9 +286,21 @@ export class Lifecycle {
     this.#abandon(cell, (method) => (error === undefined ? stoppedError(method) : failedError(method, error)))
     this.#dropMailbox(cell)
     this.#abortStart(cell, error)
+    if (end.reason === 'killed') this.#terminateBlockedLater(cell)
     if (!isGraceful) this.#endChildren(cell)
     else if (cell.children !== null) for (const child of [...cell.children]) this.#kernel.supervisor.stop(child)
     this.#kernel.schedule(cell)
+  }
+
+  /** A killed actor ends only after its children, so a pinned child gets no more time than if it had been killed itself. */
+  #terminateBlockedLater(cell: Cell): void {
+    const kernel = this.#kernel
+    for (const child of cell.children ?? []) {
+      if (child.isLocal || child.options.placement !== 'pinned') continue
+      kernel.setAlarm(KILL_GRACE_MS, () => {
+        if (cell.isParentOf(child) && child.address !== undefined) kernel.supervisor.endBlocked(child)
+      })
+    }
   }
 
   #endChildren(cell: Cell): void {
