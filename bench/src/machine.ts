@@ -33,6 +33,8 @@ function secondsOfThisProcess(): number {
 
 /** Linux's USER_HZ, which does not depend on the kernel's tick rate. */
 const TICKS_PER_SECOND = 100
+/** The index of `utime` in a thread's `stat`, among the fields after the name. */
+const USER_TICKS_FIELD = 11
 
 function readTimes(): { busy: number; stolen: number; total: number } | undefined {
   let text: string
@@ -80,6 +82,22 @@ export function readThreadUsage(processId: number): Map<string, ThreadUsage> {
     }
   }
   return usage
+}
+
+/** The user time of each thread of the process so far, in µs, by its id. It advances in steps of 10 ms. Linux only. */
+export function readThreadUserTimes(processId: number): Map<string, number> {
+  const times = new Map<string, number>()
+  for (const thread of readdirSync(`/proc/${processId}/task`)) {
+    try {
+      const text = readFileSync(`/proc/${processId}/task/${thread}/stat`, 'utf8')
+      // The name, in parentheses, may contain spaces.
+      const fields = text.slice(text.lastIndexOf(') ') + 2).split(' ')
+      times.set(thread, (1e6 * Number(fields[USER_TICKS_FIELD])) / TICKS_PER_SECOND)
+    } catch {
+      // The thread has exited since it was listed.
+    }
+  }
+  return times
 }
 
 export function formatDisturbance({ others, stolen }: Disturbance): string {

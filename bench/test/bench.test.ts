@@ -86,6 +86,38 @@ describe('npm run bench', () => {
     for (const { ratio } of figures) expect(ratio).toBeGreaterThan(0)
   })
 
+  it('compares calls with piscina, and with comlink where no pool is needed', { timeout: 120_000 }, async () => {
+    const { stdout, stderr } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'actors-calls')
+    const { figures } = JSON.parse(stdout)
+    const ours = (name: string, target: number | null) => ({ name: `actors-calls/${name}`, against: 'piscina', target })
+    const both = (name: string, target: number | null) => [ours(name, target), ours(`${name}-comlink`, null)]
+    expect(figures).toMatchObject([
+      ...both('quiet-latency', null),
+      ...both('quiet-cpu', null),
+      ...both('in-flight', null),
+      ...both('paced-cpu', 1.1),
+      ...both('busy-cpu', 1),
+      ...both('buffer-latency', 1),
+      ours('short-behind-long', 1.05),
+      ours('abort-cpu', 0.2),
+    ])
+    // Windows counts CPU time in steps that are as long as these slices.
+    if (process.platform !== 'win32') for (const { name, ratio } of figures) expect(ratio, name).toBeGreaterThan(0)
+    expect(stderr).toMatch(/^\| 1 MB there and back \| latency, µs \|.* \| at most 1 \| [\d.]+ \(/m)
+  })
+
+  it('finds the threads that work under each paced load', { tags: 'deep', timeout: 120_000 }, async () => {
+    const { stdout, stderr } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'paced')
+    const values = valuesOf(stdout)
+    for (const name of ['timer-main', 'appends-rate', 'jobs-main', 'asks-actors'])
+      expect(values[`paced/${name}`], name).toBeGreaterThan(0)
+    expect(values['paced/appends-writers-user'] + values['paced/appends-writers-system']).toBeGreaterThan(0)
+    for (const name of ['timer-actors', 'timer-writers-system', 'asks-syncs'])
+      expect(values[`paced/${name}`], name).toBe(0)
+    expect(stderr).toMatch(/^\| only the timer( \| [\d.,]+){8} \|$/m)
+    expect(await readdir(directory)).toEqual([])
+  })
+
   it('compares warm threads with plain files, in a table for the page', { tags: 'deep' }, async () => {
     const { stdout, stderr } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'warm-threads')
     expect(JSON.parse(stdout).figures[0].ratio).toBeGreaterThan(0)

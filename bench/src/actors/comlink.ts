@@ -6,6 +6,6 @@ import type * as Comlink from 'comlink'
 const require = createRequire(import.meta.url)
 const nodeEndpoint: (port: MessagePort | Worker) => Comlink.Endpoint = require('comlink/dist/umd/node-adapter')
 
-export const { expose, wrap } = require('comlink') as typeof Comlink
+export const { expose, transfer, wrap } = require('comlink') as typeof Comlink
 /** Adapts a Node port to comlink. */
 export { nodeEndpoint }

@@ -1,4 +1,5 @@
 import { actorsAsk, actorsFanIn, actorsRing, actorsSavina, actorsTell } from './actors.js'
+import { actorsCalls } from './actors-calls.js'
 import { actorsIdle, actorsMemory, actorsSkynet, actorsSpawn } from './actors-life.js'
 import type { Case } from './case.js'
 import { cluster } from './cluster.js'
@@ -20,6 +21,7 @@ import { latency } from './latency.js'
 import { manyPartitions } from './many-partitions.js'
 import { nodeThreads } from './node-threads.js'
 import { open } from './open.js'
+import { paced } from './paced.js'
 import { pipeline } from './pipeline.js'
 import { queueAlone, queueShared } from './queue.js'
 import { queueBacklog } from './queue-backlog.js'
@@ -78,6 +80,7 @@ export const CASES: readonly Case[] = [
   stageDelay,
   stageCpu,
   subscriptionCpu,
+  paced,
   pipeline,
   slowSyncs,
   warmThreads,
@@ -92,6 +95,7 @@ export const CASES: readonly Case[] = [
   manyPartitions,
   actorsTell,
   actorsAsk,
+  actorsCalls,
   actorsFanIn,
   actorsRing,
   actorsSavina,
