@@ -1,16 +1,10 @@
 import { decodeError, encodeError, isError, isPlainObject, isUrlObject, shown, WalrusError } from '@walrus-log/core'
 import { bodyKindOf, bodyOf } from '../runtime/messages/body-classes.js'
-import {
-  type Binary,
-  emptyAll,
-  handOverOf,
-  isBinary,
-  type SentAs,
-  sharedWithEntityError,
-} from '../runtime/messages/hand-over.js'
 import { builtInClass } from '../runtime/messages/kinds.js'
-import { memoryOf, noteArrived } from '../runtime/messages/transfer.js'
+import type { SentAs } from '../runtime/transfer.js'
+import { memoryOf, noteArrived } from '../runtime/transfer.js'
 import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
+import { type Binary, emptyAll, handOverOf, isBinary, sharedWithEntityError } from '../system/transport/hand-over.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
 

@@ -3,7 +3,7 @@ import { bodyOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { unpackNatively } from '../../runtime/messages/native-unpacking.js'
 import { addExtension, Packr } from '../../runtime/messages/packr.js'
-import { isSharedView } from '../../runtime/messages/transfer.js'
+import { isSharedView } from '../../runtime/transfer.js'
 import { isOpaque, mapError, opaqueError } from './opaque.js'
 import { StoredMap } from './stored-map.js'
 

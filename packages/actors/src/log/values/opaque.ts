@@ -3,7 +3,7 @@ import { isError, tagOf, WalrusError } from '@walrus-log/core'
 import { bodyKindOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { describeObject, stepTo } from '../../runtime/messages/naming.js'
-import { isSharedView } from '../../runtime/messages/transfer.js'
+import { isSharedView } from '../../runtime/transfer.js'
 
 /** `findMember` gives up beyond this depth or number of objects. */
 const DEPTH_MAX = 100

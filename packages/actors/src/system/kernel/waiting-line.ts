@@ -1,5 +1,5 @@
-import { setRelaying } from '../../runtime/messages/transfer.js'
 import { queueMicrotask } from '../../runtime/timers.js'
+import { setRelaying } from '../../runtime/transfer.js'
 
 /** A message that was sent with `onFull: 'wait'`. It owns a copy of its arguments. */
 export interface WaitingMessage {

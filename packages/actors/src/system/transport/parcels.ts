@@ -1,8 +1,8 @@
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort, threadId } from 'node:worker_threads'
 import { inNoContext } from '../../runtime/async-context.js'
-import { emptyAll } from '../../runtime/messages/hand-over.js'
 import { acceptPorts, type SentPort, sendPort } from '../../runtime/threads/offered-ports.js'
 import type { ActorMemory } from './actor-memory.js'
+import { emptyAll } from './hand-over.js'
 import { HEADER_TOKEN_AT, THREAD_ID_AT, THREAD_RUNNING, THREAD_STATE_AT, THREADS_MAX, threadAt } from './layout.js'
 import type { Parcel } from './sendable.js'
 

@@ -3,6 +3,12 @@
 import { types } from 'node:util'
 import { invalidOption } from '@walrus-log/core'
 
+/**
+ * What values are sent as. A `'message'` moves and shares. A spawn's `'args'` are sent again at each restart, so they share but never move;
+ * they may also hold URLs. What goes to or from an `'entity'` may be stored, so it does neither.
+ */
+export type SentAs = 'message' | 'args' | 'entity'
+
 /** The values that were passed to `transfer`, and the views on shared memory that arrived in a message. */
 const marked = new WeakSet<object>()
 /** The values that were moved to this thread. Only a relay moves them on, because a handler may have kept them. */

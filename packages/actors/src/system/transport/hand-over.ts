@@ -2,15 +2,9 @@
 
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
-import { emitWarning } from '../threads/thread-warnings.js'
-import { bodyKindOf } from './body-classes.js'
-import { isMarked, memoryOf } from './transfer.js'
-
-/**
- * What values are sent as. A `'message'` moves and shares. A spawn's `'args'` are sent again at each restart, so they share but never move;
- * they may also hold URLs. What goes to or from an `'entity'` may be stored, so it does neither.
- */
-export type SentAs = 'message' | 'args' | 'entity'
+import { bodyKindOf } from '../../runtime/messages/body-classes.js'
+import { emitWarning } from '../../runtime/threads/thread-warnings.js'
+import { isMarked, memoryOf, type SentAs } from '../../runtime/transfer.js'
 
 export type Binary = ArrayBufferLike | ArrayBufferView
 
