@@ -28,7 +28,6 @@ const STARTS = [
   { weight: 4, modules: [INDEX, 'actors/system/start-system'] },
   { weight: 2, modules: [...OPEN, QUEUE, 'actors/log/host/remote/shared-host', 'cluster/shared/local-socket'] },
   ...[
-    [...OPEN, 'actors/log/groups/each/each-run'],
     [ACTOR, INDEX],
     [ACTOR, ...ATTACH, 'actors/system/system-member', 'actors/entities/runner.actor'],
     [...OPEN, 'actors/log/host/writable/inline-hosting'],

@@ -7,14 +7,19 @@ export interface WaitingMessage {
   trySend(): boolean
   /** Called instead of a further `trySend` if that has thrown. */
   fail(error: unknown): void
+  /** The links of the line. Both are undefined once the message has left it. */
+  earlier?: WaitingMessage | null
+  later?: WaitingMessage | null
 }
 
 /** The messages that wait for room in one actor's mailbox, in order. They keep the process alive. */
 export class WaitingLine {
-  readonly #messages = new Set<WaitingMessage>()
+  #first: WaitingMessage | null = null
+  #last: WaitingMessage | null = null
   readonly #keepAlive: (isNeeded: boolean) => void
   readonly #whenRoom: (wake: () => void) => void
   #isAwaitingRoom = false
+  #isSendDue = false
   #onEmpty: (() => void)[] = []
 
   constructor(keepAlive: (isNeeded: boolean) => void, whenRoom: (wake: () => void) => void) {
@@ -23,46 +28,63 @@ export class WaitingLine {
   }
 
   get isEmpty(): boolean {
-    return this.#messages.size === 0
+    return this.#first === null
   }
 
   add(message: WaitingMessage): void {
-    if (this.isEmpty) this.#keepAlive(true)
-    this.#messages.add(message)
+    message.earlier = this.#last
+    message.later = null
+    if (this.#last !== null) this.#last.later = message
+    else {
+      this.#first = message
+      this.#keepAlive(true)
+    }
+    this.#last = message
     this.#awaitRoom()
   }
 
   /** Withdraws a message, unless it has been sent. */
   withdraw(message: WaitingMessage): void {
     // A smaller message behind it may fit.
-    if (this.#remove(message) && !this.isEmpty) queueMicrotask(() => this.#send())
+    if (message === this.#first) this.#sendSoon()
+    this.#remove(message)
   }
 
   whenEmpty(then: () => void): void {
     this.#onEmpty.push(then)
   }
 
-  #remove(message: WaitingMessage): boolean {
-    if (!this.#messages.delete(message)) return false
-    if (!this.isEmpty) return true
+  #remove(message: WaitingMessage): void {
+    const { earlier, later = null } = message
+    if (earlier === undefined) return
+    message.earlier = message.later = undefined
+    if (earlier === null) this.#first = later
+    else earlier.later = later
+    if (later === null) this.#last = earlier
+    else later.earlier = earlier
+    if (!this.isEmpty) return
     this.#keepAlive(false)
     for (const then of this.#onEmpty.splice(0)) then()
-    return true
   }
 
   #awaitRoom(): void {
     if (this.#isAwaitingRoom) return
     this.#isAwaitingRoom = true
-    this.#whenRoom(() =>
-      queueMicrotask(() => {
-        this.#isAwaitingRoom = false
-        this.#send()
-      }),
-    )
+    this.#whenRoom(() => {
+      this.#isAwaitingRoom = false
+      this.#sendSoon()
+    })
+  }
+
+  #sendSoon(): void {
+    if (this.#isSendDue) return
+    this.#isSendDue = true
+    queueMicrotask(() => this.#send())
   }
 
   #send(): void {
-    for (const message of this.#messages) {
+    this.#isSendDue = false
+    for (let message = this.#first; message !== null; message = this.#first) {
       const before = setRelaying(true)
       try {
         if (!message.trySend()) return this.#awaitRoom()

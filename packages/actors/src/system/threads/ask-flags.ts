@@ -47,12 +47,13 @@ export class SharedAskFlags implements AskFlags {
     let isWatching = true
     const check = (): void => {
       if (!isWatching) return
-      if (this.isRaised(flag)) void waitWhile(this.#words, at, value).then(check)
+      if (this.isRaised(flag)) wait()
       else then()
     }
+    const wait = (): void => void waitWhile(this.#words, at, value).then(check)
     // A blocking loop would not see the wait end.
     this.#loop.stayOpen(true)
-    check()
+    wait()
     return () => {
       isWatching = false
       this.#loop.stayOpen(false)

@@ -1,9 +1,7 @@
 import type { Inbox, KernelServices } from '../kernel/contract.js'
 import type { ActorMemory } from '../transport/actor-memory.js'
 import { LaneTransport } from '../transport/lane-transport.js'
-import { LOOP_BLOCKING, THREAD_LOOP_AT, threadAt } from '../transport/layout.js'
 import type { RefCodec } from '../transport/sendable.js'
-import { BlockingLoop } from './blocking-loop.js'
 import { EventedLoop } from './evented-loop.js'
 import type { Loop } from './loop.js'
 import { ThreadServices, type Threads } from './thread-services.js'
@@ -33,6 +31,12 @@ export function wireThread(
   parts: {
     threads: (transport: LaneTransport) => Threads
     walrus?: () => unknown
+    /** Default: an evented loop. */
+    Loop?: new (
+      memory: ActorMemory,
+      transport: LaneTransport,
+      run: () => void,
+    ) => Loop
   },
 ): ThreadRuntime {
   // The parts refer to each other. None of these callbacks runs before the kernel exists.
@@ -47,8 +51,7 @@ export function wireThread(
     },
     { addressOf: (value) => kernel!.addressOf(value), refTo: (address) => kernel!.refTo(address) },
   )
-  const isBlocking = memory.words[threadAt(thread) + THREAD_LOOP_AT] === LOOP_BLOCKING
-  const loop: Loop = new (isBlocking ? BlockingLoop : EventedLoop)(memory, transport, () => kernel!.run())
+  const loop: Loop = new (parts.Loop ?? EventedLoop)(memory, transport, () => kernel!.run())
   kernel = makeKernel(new ThreadServices(transport, loop, parts.threads(transport), parts.walrus))
   return { kernel, transport, loop }
 }
