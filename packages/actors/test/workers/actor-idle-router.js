@@ -1,0 +1,4 @@
+// @ts-check
+import { defineRouter } from '#actors/index.js'
+
+export default defineRouter({ by: 'idle' })
