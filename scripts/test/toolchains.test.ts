@@ -319,7 +319,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
     const project = await install('bun', APP, TYPESCRIPT)
     for (const script of ['start', 'typescript']) expect(await project.run(script)).toBe(`${DONE}\n`)
     expect(await project.run('limits')).toBe('RESOURCE_EXHAUSTED\n0\nINVALID_ARGUMENT\n')
-    expect(await project.run('shared')).toBe('done\n')
+    for (const script of ['calls', 'shared']) expect(await project.run(script)).toBe('done\n')
     // Bun uses a different locking mechanism, so check that it respects Node's lock.
     await using _walrus = await Walrus.open(join(project.directory, 'data'))
     expect(await project.start('start').ended).toEqual({ code: 1, output: expect.stringContaining('LOCKED') })
