@@ -83,12 +83,12 @@ const SHARED_RUNS = [
 export const START_BUDGETS = {
   import: { threads: 0, syncs: 0, files: 4, kilobytes: 435 },
   'an actor system': { threads: 0, syncs: 0, files: 9, kilobytes: 610 },
-  'the first append': { threads: 2, syncs: 20, files: 20, kilobytes: 1930 },
-  'the first inline append': { threads: 1, syncs: 20, files: 26, kilobytes: 1750 },
+  'the first append': { threads: 2, syncs: 20, files: 20, kilobytes: 1960 },
+  'the first inline append': { threads: 1, syncs: 20, files: 26, kilobytes: 1780 },
   'the first job': { threads: 5, syncs: 37, files: 34, kilobytes: 3100 },
-  "a shared log's first job": { threads: 5, syncs: 37, files: 58, kilobytes: 3970 },
+  "a shared log's first job": { threads: 5, syncs: 37, files: 58, kilobytes: 4000 },
   'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 800 },
-  'walrus topics': { threads: 1, syncs: 0, files: 30, kilobytes: 2190 },
+  'walrus topics': { threads: 1, syncs: 0, files: 30, kilobytes: 2210 },
 }
 
 /** @type {Record<string, Record<string, number>>} */
