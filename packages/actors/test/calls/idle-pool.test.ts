@@ -1,8 +1,9 @@
-import { describe, expect } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { defineActor, transfer } from '#actors/index.js'
 import { codeOf } from '../system/fixture.js'
-import { PATIENT, range, suiteWorlds } from './worlds.js'
+import { PATIENT, range, runOnKit, runScenario, suiteWorlds } from './worlds.js'
 
-const { onBoth } = suiteWorlds()
+const { onBoth, onThreads } = suiteWorlds()
 
 /** Routees that only await need no threads of their own. */
 const SHARING = { bulkhead: 'second' }
@@ -97,6 +98,51 @@ describe("an 'idle' pool", () => {
     expect(await crashed).toBe('ACTOR_FAILED')
   })
 
+  test('outlives any number of crashes, and answers the asks behind them within their timeout', () =>
+    runOnKit(async (world) => {
+      const pool = await world.pool(1)
+      for (const _ of range(0, 3)) {
+        const outcomes = await Promise.all([...range(0, 10).map(() => codeOf(pool.ask.exit())), pool.ask.seen()])
+        expect(outcomes).toEqual([...range(0, 10).map(() => 'ACTOR_FAILED'), []])
+      }
+    }))
+
+  onBoth('fails when its last actor has used up its restartsMax', async (world) => {
+    const pool = await world.pool(1, { supervision: { restartsMax: 0 } })
+    expect(await codeOf(pool.ask.exit())).toBe('ACTOR_FAILED')
+    await world.when(() => world.count('ended') === 2)
+    expect(await world.kill(pool)).toMatchObject({ reason: 'failed', error: expect.any(Error) })
+  })
+
+  onBoth('gives its backlog to the other routees while one is ending', async (world) => {
+    const gate = world.gate()
+    const ending = world.spawnHere(
+      defineActor(({ stop }) => ({ onStart: () => stop(), onStop: () => gate.ref.ask.with(PATIENT).arrive() })),
+    )
+    await gate.reached
+    const router = world.route('idle', ending as never, await world.spawn('another thread'))
+    await Promise.all(range(0, 50).map((number) => router.ask.note(number)))
+    expect(await router.ask.seen()).toEqual(range(0, 50))
+  })
+
+  onThreads('ends when it is killed, although a handler blocks its thread', async (world) => {
+    const pool = await world.pool(1)
+    const begun = transfer(new Int32Array(new SharedArrayBuffer(4)))
+    const blocked = codeOf(pool.ask.with(PATIENT).compute(begun, 'aborted'))
+    await world.when(() => Atomics.load(begun, 0) === 1)
+    expect([await world.kill(pool), await blocked]).toEqual([{ reason: 'killed' }, 'ACTOR_STOPPED'])
+  })
+
+  onBoth('answers the calls behind a crash, and those that wait for room, before it is disposed of', async (world) => {
+    const pool = await world.pool(1, { supervision: { pauseMs: 1 } })
+    const crashed = codeOf(pool.ask.with(PATIENT).exit())
+    const waiting = pool.ask.with({ ...PATIENT, onFull: 'wait' })
+    const answers = range(0, 8).map((number) => waiting.note(number, new Uint8Array(200_000).fill(number)))
+    const seen = waiting.seen()
+    await Promise.all([pool[Symbol.asyncDispose](), ...answers])
+    expect([await crashed, await seen]).toEqual(['ACTOR_FAILED', range(0, 8)])
+  })
+
   onBoth('answers its calls before await using stops it', async (world) => {
     const pool = await world.pool(2, SHARING)
     const answered: number[] = []
@@ -123,3 +169,7 @@ for (const place of ['this thread', 'another thread'] as const) {
     await expect(actor[Symbol.asyncDispose]()).resolves.toBeUndefined()
   })
 }
+
+test('disposing a ref keeps the process alive until the actor has ended', async () => {
+  expect(await runScenario('disposal')).toEqual({ report: 5, code: 0 })
+})

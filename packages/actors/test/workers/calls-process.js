@@ -33,6 +33,12 @@ const SCENARIOS = {
     const system = new TestSystem({ threads: 2 })
     return copyViews(system.refIn(0, system.spawnIn(1, calls)), (promise) => system.until(promise))
   },
+  async disposal() {
+    const system = await ActorSystem.start()
+    let count = 0
+    for (; count < 5; count++) await (await system.spawn(url))[Symbol.asyncDispose]()
+    return count
+  },
   async 'abandoned waits'() {
     const system = await ActorSystem.start()
     const options = { mailbox: { bytesMax: 1024 } }

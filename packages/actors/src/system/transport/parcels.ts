@@ -52,8 +52,10 @@ export class Parcels {
 
   post(to: number, life: number, number: number, { values, moved }: Parcel): void {
     const posted: Posted = [`${this.#thread}.${this.#life}.${life}.${number}`, values]
-    const { port, accepted } = this.#out.get(to) ?? this.#offerPort(to)
-    if (Atomics.load(accepted, 0) === 1) {
+    const out = this.#out.get(to)
+    if (out === undefined) this.#offerPort(to)
+    if (out !== undefined && Atomics.load(out.accepted, 0) === 1) {
+      const { port } = out
       try {
         return port.postMessage(posted, [...moved])
       } catch {
@@ -103,11 +105,10 @@ export class Parcels {
     this.#early.clear()
   }
 
-  #offerPort(to: number): SentPort {
+  #offerPort(to: number): void {
     const target = Atomics.load(this.#memory.words, threadAt(to) + THREAD_ID_AT)
     const sent = inNoContext(() => sendPort(target, { to: this.#nameOf(to), thread: this.#thread, life: this.#life }))
     this.#out.set(to, sent)
-    return sent
   }
 
   #find(source: MessagePort | BroadcastChannel | undefined, wanted: string): object[] | undefined {
