@@ -1,4 +1,4 @@
-import { KeepAlive, ring, sleepUntilRung, spinForWork } from '../../runtime/lanes/doorbell.js'
+import { KeepAlive, maybeSpin, ring, sleepUntilRung } from '../../runtime/lanes/doorbell.js'
 import { HitRate } from '../../runtime/lanes/hit-rate.js'
 import { asMicrotask } from '../../runtime/microtask.js'
 import { performance, setImmediate, setTimeout } from '../../runtime/timers.js'
@@ -96,18 +96,10 @@ export class BlockingLoop implements Loop {
       setTimeout(this.#turnBound, OPEN_MS)
       return
     }
-    if (!this.#hasWork() && !this.#maybeSpin()) {
+    if (!this.#hasWork() && !(this.#memory.isPolling && maybeSpin(this.#hasWork, this.#spins))) {
       const inMs = this.#runAtMs === Number.POSITIVE_INFINITY ? undefined : this.#runAtMs - performance.now()
       if (inMs === undefined || inMs > 0) sleepUntilRung(this.#memory.words, this.#bellAt, this.#hasWork, inMs)
     }
     this.#turn()
-  }
-
-  /** Returns whether a spin has found work. */
-  #maybeSpin(): boolean {
-    if (!this.#memory.isPolling || !this.#spins.shouldTry()) return false
-    const isHit = spinForWork(this.#hasWork)
-    this.#spins.note(isHit)
-    return isHit
   }
 }
