@@ -15,8 +15,8 @@ export class SharedAskFlags implements AskFlags {
   readonly #transport: LaneTransport
   readonly #loop: Loop
   readonly #words: Int32Array
-  /** Starts at random, because a later thread with the same number reuses the words. Never 0. */
-  #value = Math.floor(Math.random() * VALUE_MAX)
+  /** The last flag's value, which is never 0. The first is random, because a later thread with the same number reuses the words. */
+  #value: number | undefined
 
   constructor(transport: LaneTransport, loop: Loop) {
     this.#transport = transport
@@ -28,7 +28,7 @@ export class SharedAskFlags implements AskFlags {
     const { cells, thread } = this.#transport
     const cell = cells.take(thread, 0, 0, 0)
     const at = cell.at + CELL_WANTED_AT
-    this.#value = (this.#value % VALUE_MAX) + 1
+    this.#value = ((this.#value ?? Math.floor(Math.random() * VALUE_MAX)) % VALUE_MAX) + 1
     Atomics.store(this.#words, at, this.#value)
     const lower = (): void => {
       Atomics.store(this.#words, at, 0)
