@@ -8,7 +8,7 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
-import { ownerTimeoutError, storeFencedError, topicFullError } from '../common/errors.js'
+import { ownerTimeoutError, refusedInDoubt, storeFencedError, topicFullError } from '../common/errors.js'
 import { readDenial } from '../common/shared-denials.js'
 
 /**
@@ -77,6 +77,8 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
 const NODES_BITS = 40
 /** With this fifth flag, the log is shared, and those bits hold its owner's process id instead. */
 const OF_OWNER = 16 * 2 ** NODES_BITS
+/** Set beside the owner's process id if its disk had no room for the last attempt. */
+const OWNER_IS_FULL = 2 ** (NODES_BITS - 1)
 /** The width of a node id. An outcome has room for five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }
 
@@ -100,8 +102,20 @@ export function encodeTimeout(
 export const encodeOwnerTimeout = (kind: 'untaken' | 'unanswered', pid: number): number =>
   encodeRefusal(kind) - (OF_OWNER + pid) * 2 ** KIND_BITS
 
+/** The outcome of a resent batch that a shared log's owner has refused. An earlier attempt may have stored it. */
+export function encodeRefusedInDoubt(refusal: number, pid: number): number {
+  const errno = Math.floor(-refusal / 2 ** KIND_BITS)
+  const isFull = errno === constants.errno.ENOSPC || errno === constants.errno.EDQUOT
+  return encodeOwnerTimeout('unanswered', isFull ? OWNER_IS_FULL + pid : pid)
+}
+
 function timeoutError(where: string, packed: number, isInDoubt: boolean, remedy: string): WalrusError {
   const what = `an append to ${where}`
+  if (packed >= OF_OWNER + OWNER_IS_FULL) {
+    // A job or a record whose handler meets this error waits for room, and does not fail.
+    const full = decodeRefusal(encodeRefusal('write', { code: 'ENOSPC' }), where)
+    return isInDoubt ? refusedInDoubt(what, full) : full
+  }
   if (packed >= OF_OWNER) return ownerTimeoutError(what, packed - OF_OWNER, isInDoubt, remedy)
   return clusterTimeoutError(what, missingOf(packed), isInDoubt, remedy)
 }
