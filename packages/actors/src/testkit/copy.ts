@@ -1,8 +1,7 @@
 import { decodeError, encodeError, isError, isPlainObject, isUrlObject, shown, WalrusError } from '@walrus-log/core'
 import { bodyKindOf, bodyOf } from '../runtime/messages/body-classes.js'
 import { builtInClass } from '../runtime/messages/kinds.js'
-import type { SentAs } from '../runtime/transfer.js'
-import { memoryOf, noteArrived } from '../runtime/transfer.js'
+import { memoryOf, noteArrived, type SentAs } from '../runtime/transfer.js'
 import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
 import { type Binary, emptyAll, handOverOf, isBinary, sharedWithEntityError } from '../system/transport/hand-over.js'
 

@@ -1,7 +1,6 @@
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
-import type { SentAs } from '../runtime/transfer.js'
-import { setRelaying } from '../runtime/transfer.js'
+import { setRelaying, type SentAs } from '../runtime/transfer.js'
 import { type ActorId, type Address, addressKey } from '../system/kernel/address.js'
 import type { AskFlags, ControlMessage, KernelServices, Outbox } from '../system/kernel/contract.js'
 import { ANSWER, control } from '../system/kernel/control.js'

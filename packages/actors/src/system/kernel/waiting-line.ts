@@ -50,8 +50,9 @@ export class WaitingLine {
     this.#remove(message)
   }
 
-  whenEmpty(then: () => void): void {
-    this.#onEmpty.push(then)
+  /** Call this only while a message waits. */
+  whenEmpty(): Promise<void> {
+    return new Promise((resolve) => this.#onEmpty.push(resolve))
   }
 
   #remove(message: WaitingMessage): void {
