@@ -13,6 +13,7 @@ const refused = (code: string): number => encodeRefusedInDoubt(encodeRefusal('wr
 test.each(['ENOSPC', 'EDQUOT'])('a resent batch that meets %s may be stored, and counts as a lack of room', (code) => {
   const error = decodeRefusal(refused(code), 't/0')
   expect(error).toMatchObject({ code: 'UNKNOWN_OUTCOME', cause: { code: 'DISK_FULL' } })
+  expect(error.message).toMatch(/free some space, then .* check whether it is stored/)
   expect([mayBeStored(refused(code)), isLackOfRoom(error)]).toEqual([true, true])
   expect(unsentError(refused(code), 't/0').code).toBe('DISK_FULL')
 })

@@ -8,7 +8,7 @@ import {
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
-import { ownerTimeoutError, refusedInDoubt, storeFencedError, topicFullError } from '../common/errors.js'
+import { ownerTimeoutError, storeFencedError, topicFullError } from '../common/errors.js'
 import { readDenial } from '../common/shared-denials.js'
 
 /**
@@ -104,7 +104,7 @@ export const encodeOwnerTimeout = (kind: 'untaken' | 'unanswered', pid: number):
 
 /** The outcome of a resent batch that a shared log's owner has refused. An earlier attempt may have stored it. */
 export function encodeRefusedInDoubt(refusal: number, pid: number): number {
-  const errno = Math.floor(-refusal / 2 ** KIND_BITS)
+  const errno = errnoOf(refusal)
   const isFull = errno === constants.errno.ENOSPC || errno === constants.errno.EDQUOT
   return encodeOwnerTimeout('unanswered', isFull ? OWNER_IS_FULL + pid : pid)
 }
@@ -114,7 +114,9 @@ function timeoutError(where: string, packed: number, isInDoubt: boolean, remedy:
   if (packed >= OF_OWNER + OWNER_IS_FULL) {
     // A job or a record whose handler meets this error waits for room, and does not fail.
     const full = decodeRefusal(encodeRefusal('write', { code: 'ENOSPC' }), where)
-    return isInDoubt ? refusedInDoubt(what, full) : full
+    if (!isInDoubt) return full
+    const message = `${what} may or may not have succeeded, because an attempt got no answer, and the next met a full disk; free some space, then ${remedy}`
+    return new WalrusError('UNKNOWN_OUTCOME', message, { cause: full })
   }
   if (packed >= OF_OWNER) return ownerTimeoutError(what, packed - OF_OWNER, isInDoubt, remedy)
   return clusterTimeoutError(what, missingOf(packed), isInDoubt, remedy)
@@ -133,6 +135,7 @@ function missingOf(packed: number): MissingNodes {
 }
 
 const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BITS) - 1]
+const errnoOf = (outcome: number): number => Math.floor(-outcome / 2 ** KIND_BITS)
 
 /** Whether the batch may have been stored. In that case only the log knows the next sequence. */
 export const mayBeStored = (outcome: number): boolean =>
@@ -166,7 +169,7 @@ export function unsentError(outcome: number, where: string): WalrusError {
 /** Builds the error for the records of a rejected batch. The messages of denials are read from `arena`. */
 export function decodeRefusal(outcome: number, where: string, arena?: Region): WalrusError {
   const kind = kindOf(outcome)
-  const errno = Math.floor(-outcome / 2 ** KIND_BITS)
+  const errno = errnoOf(outcome)
   if (kind === 'denied') return readDenial(arena, errno)
   if (kind === 'denied-in-doubt') return deniedInDoubt(`an append to ${where}`, readDenial(arena, errno))
   if (kind === 'untaken') return timeoutError(where, errno, false, 'send it again')
