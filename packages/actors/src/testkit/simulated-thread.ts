@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
-import { setRelaying, type SentAs } from '../runtime/transfer.js'
+import { type SentAs, setRelaying } from '../runtime/transfer.js'
 import { type ActorId, type Address, addressKey } from '../system/kernel/address.js'
 import type { AskFlags, ControlMessage, KernelServices, Outbox } from '../system/kernel/contract.js'
 import { ANSWER, control } from '../system/kernel/control.js'
