@@ -15,6 +15,7 @@ const QUEUE = 'actors/log/queue/job-queue'
 const QUEUE_SERVICE = 'actors/log/host/services/host-queues'
 const ACTOR = 'actors/walrus/system-thread'
 const FORWARDING = 'actors/log/forward/forwarding.actor'
+const COMMAND = ['command/main', 'command/command-line']
 
 /**
  * What one thread loads to do one thing: its entry, and the modules that it always imports lazily. A start that most programs make has a
@@ -33,7 +34,7 @@ const STARTS = [
     [...OPEN, 'actors/log/host/writable/inline-hosting'],
     [...OPEN, QUEUE, QUEUE_SERVICE],
     [...OPEN, 'actors/log/host/remote/cluster-hosting', 'cluster/client/cluster'],
-    [...OPEN, 'actors/log/host/read-only/read-only-host', 'command/main'],
+    [...OPEN, 'actors/log/host/read-only/read-only-host', ...COMMAND],
     [...OPEN, 'store/index'],
     ['actors/log/read/scan-task'],
     [FORWARDING, 'cluster/shared/destination'],
@@ -45,7 +46,7 @@ const STARTS = [
     [ACTOR, 'cluster/controller/raft.actor'],
     [ACTOR, 'cluster/node/threads/data-thread.actor'],
     ['ingest/produce/producer.worker'],
-    ['command/main'],
+    COMMAND,
   ].map((modules) => ({ weight: 1, modules })),
 ]
 
