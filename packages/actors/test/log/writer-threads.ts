@@ -10,8 +10,17 @@ export interface WriterThreads {
   refuse(name: string): void
 }
 
-/** Tracks the writer and sync threads started from now on, so that a test can reach a log's private threads. */
-export function writerThreads(): WriterThreads {
+/** A log reuses no thread that started with another environment. */
+function changeEnvironment(): void {
+  process.env['WALRUS_TEST_THREADS'] = `${Number(process.env['WALRUS_TEST_THREADS'] ?? 0) + 1}`
+}
+
+/**
+ * Tracks the writer and sync threads started from now on, so that a test can reach a log's private threads. Each log gets new ones, unless
+ * `reuses` is set.
+ */
+export function writerThreads({ reuses = false } = {}): WriterThreads {
+  changeEnvironment()
   const original = threads.Worker
   const alive = new Set<NodeWorker>()
   let refused: string | undefined
@@ -23,6 +32,7 @@ export function writerThreads(): WriterThreads {
       }
       super(...options)
       if (!/^walrus-(writer|sync)-/.test(options[1]?.name ?? '')) return
+      if (!reuses) changeEnvironment()
       alive.add(this)
       this.once('exit', () => alive.delete(this))
     }
