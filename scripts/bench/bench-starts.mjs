@@ -1,4 +1,4 @@
-// Compares the CPU time of short programs with that in an earlier build: `npm run bench starts`.
+// Compares the time and memory of short programs with those in an earlier build: `npm run bench starts`.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { buildEarlier, LAST_RELEASE } from './earlier-build.mjs'
 import { argumentsOf, STARTS } from './starts.mjs'
 
 const { values, positionals } = readOptions(
-  'Runs each start in new processes, alternating between this build and an earlier one. Prints the CPU time of all threads, as the mean of the fastest quarter of the runs.',
+  'Runs each start in new processes, alternating between this build and an earlier one. Prints the elapsed time, the CPU time of all threads and the peak memory, each as the mean of the lowest quarter of the runs.',
   {
     rounds: { type: 'number', default: '21', help: 'number of processes per build and start' },
     earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit to compare with' },
@@ -28,40 +28,50 @@ const report = join(scratch, 'report.cjs')
 writeFileSync(
   report,
   `if (require('node:worker_threads').isMainThread)
-    process.on('exit', () => require('node:fs').writeSync(1, '\\n' + Object.values(process.cpuUsage()).reduce((a, b) => a + b)))`,
+    process.on('exit', () => require('node:fs').writeSync(1, '\\n' + JSON.stringify(process.resourceUsage())))`,
 )
 
 /** @param {string} build @param {string} name */
-function cpuMs(build, name) {
+function measure(build, name) {
   const directory = mkdtempSync(join(scratch, 'data-'))
   const run = (/** @type {string} */ start) =>
     execFileSync(process.execPath, ['-r', report, ...argumentsOf(build, start, directory)], { encoding: 'utf8' })
   if (name === 'walrus topics') run('the first inline append')
-  const microseconds = Number(run(name).split('\n').at(-1))
+  const beganMs = performance.now()
+  const output = run(name)
+  const elapsedMs = performance.now() - beganMs
   rmSync(directory, { recursive: true })
-  return microseconds / 1000
+  const { userCPUTime, systemCPUTime, maxRSS } = JSON.parse(output.slice(output.lastIndexOf('\n')))
+  return [elapsedMs, (userCPUTime + systemCPUTime) / 1000, maxRSS / 1024]
 }
 
-/** Other load on the machine only ever adds time. @param {number[]} times */
-function fastestMs(times) {
-  const fastest = times.toSorted((a, b) => a - b).slice(0, Math.ceil(times.length / 4))
-  return fastest.reduce((sum, ms) => sum + ms) / fastest.length
+/** Other load on the machine only ever adds time. @param {number[]} figures */
+function meanOfLowest(figures) {
+  const lowest = figures.toSorted((a, b) => a - b).slice(0, Math.ceil(figures.length / 4))
+  return lowest.reduce((sum, figure) => sum + figure) / lowest.length
 }
 
-process.stdout.write(
-  `${'CPU ms'.padEnd(30)}${'this'.padStart(8)}${values.earlier.padStart(10)}${'ratio'.padStart(8)}\n`,
+const UNITS = ['ms', 'CPU ms', 'MiB']
+const printRow = (/** @type {string} */ name, /** @type {string[]} */ cells) =>
+  process.stdout.write(`${name.padEnd(30)}${cells.map((cell) => cell.padStart(10)).join('')}\n`)
+
+printRow(
+  '',
+  UNITS.flatMap((unit) => [unit, values.earlier, 'ratio']),
 )
 for (const name of Object.keys(STARTS)) {
   if (positionals.length > 0 && !positionals.some((part) => name.includes(part))) continue
   const pairs = Array.from({ length: Number(values.rounds) }, (_, round) =>
     round % 2 === 0
-      ? builds.map((build) => cpuMs(build, name))
+      ? builds.map((build) => measure(build, name))
       : builds
           .toReversed()
-          .map((build) => cpuMs(build, name))
+          .map((build) => measure(build, name))
           .reverse(),
   )
-  const [now, earlier] = [0, 1].map((at) => fastestMs(pairs.map((pair) => pair[at])))
-  const cells = [now.toFixed(0).padStart(8), earlier.toFixed(0).padStart(10), (now / earlier).toFixed(2).padStart(8)]
-  process.stdout.write(`${name.padEnd(30)}${cells.join('')}\n`)
+  const cells = UNITS.flatMap((_, unit) => {
+    const [now, earlier] = [0, 1].map((at) => meanOfLowest(pairs.map((pair) => pair[at][unit])))
+    return [now.toFixed(0), earlier.toFixed(0), (now / earlier).toFixed(2)]
+  })
+  printRow(name, cells)
 }

@@ -8,11 +8,16 @@ const append = (/** @type {string} */ options) => `
   await (await walrus.topic('t', { codec: 'json' })).append(1)
   await walrus.close()`
 
-const job = (/** @type {string} */ options) => `
-  const walrus = await Walrus.open(directory, ${options})
+const job = (/** @type {string} */ options, directory = 'directory') => `
+  const walrus = await Walrus.open(${directory}, ${options})
   const queue = await walrus.queue('q')
   queue.work(() => 1)
   await queue.result((await queue.add(1)).id)
+  await walrus.close()`
+
+const queues = `
+  const walrus = await Walrus.open(directory, { shared: true })
+  for (let index = 0; index < 15; index++) (await walrus.queue('q' + index)).work(() => 1)
   await walrus.close()`
 
 const ask = `
@@ -29,8 +34,10 @@ export const STARTS = {
   'the first append': append('{}'),
   'the first inline append': append("{ writers: 'inline' }"),
   'the first job': job('{}'),
+  'a job in each of 30 logs': `for (let log = 0; log < 30; log++) {${job('{}', "directory + '/' + log")}\n}`,
   "a shared log's first append": append('{ shared: true }'),
   "a shared log's first job": job('{ shared: true }'),
+  "a shared log's 15 queues": queues,
   'a Kafka listener':
     'const walrus = await Walrus.open(directory)\nawait listenKafka(walrus, { port: 0 })\nawait walrus.close()',
   'a node': 'await (await Cluster.join({ nodeId: 1, dataDir: directory, raftPort: 0, clientPort: 0 })).close()',

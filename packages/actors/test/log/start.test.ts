@@ -29,11 +29,12 @@ test('the first append to a new or a reopened log needs only the two threads of 
   expect(await readValues(await (await openLog(directory)).topic('t'))).toEqual(['new', 'reopened'])
 })
 
-test('new topics are created by the reader pool once the writer has a producer', async () => {
+test('an idle writer creates topics, and the reader pool does so while the writer is busy', async () => {
   const walrus = await openLog()
   await appendOne(walrus, 'first')
-  expect(await poolTasks(walrus)).toBe(0)
   await walrus.topic('other')
+  expect(await poolTasks(walrus)).toBe(0)
+  await Promise.all([walrus.topic('third'), walrus.topic('fourth')])
   expect(await poolTasks(walrus)).toBeGreaterThan(0)
 })
 
@@ -111,6 +112,21 @@ describe('a log with inline writers', () => {
     await appendOne(walrus, 'first')
     await walrus.topic('other')
     expect(await poolTasks(walrus)).toBeGreaterThan(0)
+  })
+
+  test('lists and measures its topics without a pool thread if it is read-only', async () => {
+    const [directory] = await closedLog(3)
+    const [inThread, inPool] = await Promise.all(
+      [inline, {}].map((how) => openLog(directory, { ...how, readOnly: true })),
+    )
+    const look = async (walrus: Walrus) => [
+      await walrus.topics(),
+      await (await walrus.topic('t')).stats(),
+      (await errorOf(walrus.topic('missing'))).message,
+    ]
+    expect(await look(inThread)).toEqual(await look(inPool))
+    expect(await poolTasks(inThread)).toBe(0)
+    expect(await poolTasks(inPool)).toBeGreaterThan(0)
   })
 
   test('lets the event loop run while a caller polls for a topic', async () => {

@@ -76,7 +76,8 @@ export type LogOptions = {
   recovery?: RecoveryMode | undefined
   /**
    * Where the log is written: in dedicated threads, or with `'inline'` in the opening thread, once per turn of its event loop. Inline
-   * appends have lower latency, but block the thread during disk I/O. Default: `'threads'`.
+   * appends have lower latency, but block the thread during disk I/O. With `readOnly`, this thread reads the topics' settings and sizes.
+   * Default: `'threads'`.
    */
   writers?: 'threads' | 'inline' | undefined
   /**
