@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import path from 'node:path'
-import { getEnvironmentData, isMainThread, workerData } from 'node:worker_threads'
+import { getEnvironmentData, isMainThread } from 'node:worker_threads'
 import { NodeFileSystem } from '../../../core/dist/storage/node-file-system.js'
 
 // Wraps the real file system, and fails, blocks or dies at a chosen call in a writer's threads. It is controlled through shared memory (see
@@ -18,10 +18,9 @@ const LOG_NUMBERS = 5
 const KIND_NAMES = ['create', 'write', 'sync', 'truncate', 'syncDirectory', 'rename', 'remove', 'look']
 const SYSCALLS = ['open', 'write', 'fdatasync', 'ftruncate', 'fsync', 'rename', 'unlink', 'read']
 const CODES = ['', 'ENOSPC', 'EIO']
-// A writer thread has `resume` in its data, a sync thread has `sync`, and pool threads have neither. The main thread counts as a writer: it
-// writes if writers are inline, and otherwise touches no files.
-const data = /** @type {{ resume?: unknown, sync?: unknown } | undefined} */ (workerData?.data)
-const role = isMainThread || data?.resume !== undefined ? 1 : data?.sync !== undefined ? 2 : 4
+// A thread's entry tells its role. The main thread counts as a writer: it writes if writers are inline, and otherwise touches no files.
+const entry = path.basename(process.argv[1] ?? '').split('.')[0]
+const role = isMainThread || entry === 'segment-writer' ? 1 : entry === 'sync' ? 2 : 4
 
 /** @template Result @param {string} name @param {string} file @param {() => Result} call @returns {Result} */
 function faulty(name, file, call) {
