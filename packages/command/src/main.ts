@@ -1,7 +1,35 @@
 #!/usr/bin/env node
-import { enableCompileCache } from './compile-cache.js'
+// The compile cache covers only the modules that load after it is turned on, so this file imports none of the package's statically.
 
-// The cache covers only the modules that are loaded after this call.
+import { statfsSync, statSync } from 'node:fs'
+import module from 'node:module'
+import { homedir } from 'node:os'
+import path from 'node:path'
+
+/** The cache takes about a megabyte. On a full disk, Node leaves an empty file for each module at every run (nodejs/node#65473). */
+const FREE_BYTES_MIN = 64 * 1024 * 1024
+
+/**
+ * Turns on Node's cache of compiled code, which exists from Node 22.8 on. `NODE_COMPILE_CACHE` and `NODE_DISABLE_COMPILE_CACHE` take
+ * precedence. Node runs what it finds in the cache, so its default in the shared temporary folder is avoided, and so is another user's
+ * folder, as under `sudo -E`.
+ */
+function enableCompileCache(): void {
+  const { enableCompileCache: enable } = module as { enableCompileCache?: (directory: string) => unknown }
+  if (enable === undefined) return
+  try {
+    const named = process.env['XDG_CACHE_HOME']
+    const isNamed = named !== undefined && path.isAbsolute(named)
+    const own = isNamed ? named : homedir()
+    if (process.geteuid !== undefined && statSync(own).uid !== process.geteuid()) return
+    const { bavail, bsize } = statfsSync(own)
+    if (bavail * bsize < FREE_BYTES_MIN) return
+    enable(path.join(own, isNamed ? '' : '.cache', 'walrus-log', 'compile-cache'))
+  } catch {
+    // A user without a home folder gets no cache.
+  }
+}
+
 enableCompileCache()
 const { runCommandLine } = await import('./command-line.js')
 process.exitCode = await runCommandLine(process.argv)

@@ -25,10 +25,24 @@ describe.skipIf(process.platform === 'win32')('the compile cache', () => {
     expect(cachesIn(path.join(HOME, '.cache/walrus-log'), { HOME })).toBe(hasCache)
   })
 
+  test.runIf('enableCompileCache' in module)("covers the command's code", () => {
+    const HOME = temporaryDirectory()
+    cachesIn(HOME, { HOME })
+    const files = fs.readdirSync(HOME, { recursive: true, encoding: 'utf8' })
+    expect(files.reduce((bytes, file) => bytes + fs.statSync(path.join(HOME, file)).size, 0)).toBeGreaterThan(200_000)
+  })
+
   test('can be turned off, and is left out without a home', () => {
     const HOME = temporaryDirectory()
     expect(cachesIn(HOME, { HOME, NODE_DISABLE_COMPILE_CACHE: '1' })).toBe(false)
     expect(cachesIn(HOME, { HOME: path.join(HOME, 'missing') })).toBe(false)
+  })
+
+  test('is left out on a full disk', () => {
+    const [HOME, preload] = [temporaryDirectory(), path.join(temporaryDirectory(), 'full.cjs')]
+    const source = "require('fs').statfsSync = () => ({ bavail: 0, bsize: 4096 }); require('module').syncBuiltinESMExports()"
+    fs.writeFileSync(preload, source)
+    expect(cachesIn(HOME, { HOME, NODE_OPTIONS: `--require "${preload}"` })).toBe(false)
   })
 
   test.runIf(process.geteuid?.() === 0)("is never in another user's home", () => {
