@@ -240,7 +240,7 @@ function loseMessages({ world: { net, random } }: Scene): () => void {
   return () => void Object.assign(net, { lossRate: 0, repeatRate: 0, lateRate: 0 })
 }
 
-function fill({ disk }: WorldNode, bytesFree: number): () => void {
+export function fill({ disk }: WorldNode, bytesFree: number): () => void {
   disk.bytesFree = bytesFree
   return () => {
     disk.bytesFree = Number.POSITIVE_INFINITY

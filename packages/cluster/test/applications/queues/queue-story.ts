@@ -1,5 +1,5 @@
 import { below } from '../../../../core/test/support/random.js'
-import { chosen, moveReplicas, OUTAGES, oneOf } from '../../world/events.js'
+import { chosen, fill, moveReplicas, OUTAGES, oneOf } from '../../world/events.js'
 import { World, type WorldNode } from '../../world/world.js'
 import { adoptBackup, Backups } from '../backups.js'
 import { type BankEvent, chooseEvents, Faults } from '../bank-events.js'
@@ -19,6 +19,8 @@ const SILENCING_ALL = /lose messages|cannot be dialled/
 export class QueueStory {
   readonly world: World
   readonly counts = new Map<string, number>()
+  /** If set, the leader's disk is full until it has refused an add, and the random faults follow. */
+  startsWithFullDisk = false
 
   constructor(seed: number, trace?: (line: string) => void) {
     this.world = new World(seed, trace)
@@ -52,6 +54,7 @@ export class QueueStory {
       const backups = new Backups<Add>(applications)
       for (const seat of [0, 1]) applications.start(seat)
       if (random() < 0.9) await world.until('jobs run', () => book.runs.length > 2)
+      if (this.startsWithFullDisk) await this.#refuseAdd(book)
       await this.#disturb(applications, backups)
       await world.until('the backup has ended', () => !backups.isRunning, FINISH_MS)
       const { jobs, isTrimmed } = await applications.finish()
@@ -73,6 +76,15 @@ export class QueueStory {
   #leader(): WorldNode | undefined {
     const lease = this.world.serving[0]?.node?.parts.catalog.chains.get(`${QUEUE}/0`)?.at(-1)
     return lease && this.world.nodes[lease.holder - 1]
+  }
+
+  async #refuseAdd(book: JobBook): Promise<void> {
+    const { world } = this
+    await world.until('jobs run', () => book.runs.length > 2)
+    book.hasFilledDisk = true
+    const endFault = fill(this.#leader()!, 0)
+    await world.until('an add is refused', () => book.adds.some(({ isRefused }) => isRefused))
+    endFault()
   }
 
   async #disturb(applications: JobApplications, backups: Backups<Add>): Promise<void> {

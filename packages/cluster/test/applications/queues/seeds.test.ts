@@ -18,7 +18,9 @@ test.each([851396300, 423108317])(
   "an add that the leader's full disk refuses leaves no job, and the queue accepts adds again (seed %i)",
   async (seed) => {
     const counts = newCounts()
-    await runStory((say) => maybeSecured(seed, new QueueStory(seed, say)), counts, undefined)
+    const storyOf = (say: (line: string) => void): QueueStory =>
+      Object.assign(new QueueStory(seed, say), { startsWithFullDisk: true })
+    await runStory((say) => maybeSecured(seed, storyOf(say)), counts, undefined)
     expect(counts.faults.get('(refused adds)')).toBeGreaterThan(0)
   },
 )
