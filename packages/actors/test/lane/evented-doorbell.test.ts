@@ -147,6 +147,36 @@ describe('the doorbell of an event loop', () => {
     expect([late.isDone, isSleeping(words, BELL)]).toEqual([true, false])
   })
 
+  it('polls a waiter that is known to wait only after a ring, even if that ring came first', async () => {
+    const words = newWords()
+    const bell = new EventedDoorbell(words, BELL)
+    bell.listen({ poll: () => true })
+    const timers = countHeldTimers()
+    const [early, late] = [new WorkWaiter(words, 1), new WorkWaiter(words, 1)]
+    bell.addWaiting(early)
+    await settle()
+    expect([early.polls, timers()]).toEqual([0, 1])
+    work(words)
+    bell.addWaiting(late)
+    await settle()
+    expect([early.polls, late.polls, timers()]).toEqual([1, 1, 0])
+    bell.close()
+  })
+
+  it('polls a waiter that is known to wait at once if the doorbell is not armed, or is closed', () => {
+    const words = newWords()
+    const bell = new EventedDoorbell(words, BELL)
+    // This ring finds the owner awake, and wakes nothing.
+    work(words)
+    const waiter = new WorkWaiter(words, 1)
+    bell.addWaiting(waiter)
+    expect([waiter.polls, isSleeping(words, BELL)]).toEqual([1, false])
+    bell.listen({ poll: () => true })
+    bell.close()
+    bell.addWaiting(waiter)
+    expect(waiter.polls).toBe(2)
+  })
+
   it('notifies listeners each time it is rung, and holds no timer for them', async () => {
     const words = newWords()
     const timers = countHeldTimers()

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { encodeRefusal, unsentError } from '#actors/log/lanes/outcome.js'
+import { PartitionLane } from '#actors/log/lanes/partition-lane.js'
 import type { Topic } from '#actors/log/topic.js'
 import { MemoryLog } from '#actors/testkit/memory-log.js'
 import { withTestKit } from '#actors/testkit/with-test-kit.js'
@@ -72,6 +73,19 @@ test('a large append that waits for room is not encoded again for each append be
     for (let n = 0; n < 50; n++) appends.push(topic.append(n))
     expect((await Promise.all(appends)).map(({ offset }) => offset)).toEqual([...appends.keys()])
     expect(toJSON).toHaveBeenCalledTimes(2)
+  }))
+
+test('appends to many partitions do not each poll all lanes of their producer', () =>
+  withTestKit(async ({ walrus }) => {
+    const partitions = 20
+    const producer = (await walrus.topic('events', { partitions })).producer()
+    const appendToAll = () => Promise.all(Array.from({ length: partitions }, () => producer.append(new Uint8Array(1))))
+    await appendToAll()
+    const collect = vi.spyOn(PartitionLane.prototype, 'collect')
+    onTestFinished(() => collect.mockRestore())
+    const appended = appendToAll()
+    expect(collect.mock.calls.length).toBeLessThanOrEqual(partitions)
+    expect((await appended).map(({ offset }) => offset)).toEqual(Array(partitions).fill(1))
   }))
 
 const WAITS = [

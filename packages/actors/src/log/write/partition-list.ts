@@ -5,6 +5,10 @@ export class PartitionList {
   readonly #partitions: (PartitionWriter | undefined)[] = []
   #count = 0
 
+  get count(): number {
+    return this.#count
+  }
+
   get isEmpty(): boolean {
     return this.#count === 0
   }
