@@ -101,7 +101,12 @@ export const ROUTE_RULES = [
   ]),
   inNodes('message of a turn', "routes: a turn's messages share a write", [
     'net/link',
-    '«this.#writes.gather()»',
+    'isQueueCall) «this.#writes.gather()»',
+    'undefined',
+  ]),
+  inNodes('short messages of a callback', "routes: a turn's joined messages share a write", [
+    'net/link',
+    'write(frames); «this.#writes.gather()»',
     'undefined',
   ]),
   inCalls('rolled back', 'routes: a client falls back to appendAll for an older node', [

@@ -120,6 +120,10 @@ test('a flipped bit or a truncation in the short encoding is detected', () => {
   }
 })
 
+test('a short form that ends inside its first word is refused, even if its checksum is that of no bytes', () => {
+  expect(() => received(Buffer.from('0600000000000000c102', 'hex'))).toThrow()
+})
+
 test('batches queued on a slow socket are freed only after they are written', () => {
   const batches = new Uint8Array(100_000)
   const takes: (() => void)[] = []

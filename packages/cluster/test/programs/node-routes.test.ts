@@ -56,6 +56,8 @@ async function scene(senderOptions: Partial<LinksOptions> = {}) {
   const send = async (count: number, stepMs = 100): Promise<number[]> => {
     for (let sent = 0; sent < count; sent++) {
       sender.send(2, FED)
+      // The message leaves in a microtask, which must run before the clock moves.
+      await Promise.resolve()
       await world.pass(stepMs)
     }
     return arrived.splice(0)
@@ -152,7 +154,8 @@ test('malformed routes are ignored, and announced routes cause a bounded number 
   expect(dials(7002)).toHaveLength(256)
 })
 
-test('the first message of a turn is sent at once, and the remaining messages share one socket write', async () => {
+/** Records how many chunks each write to the bulk connection has. */
+async function writingScene(message: NodeMessage) {
   const { world, sender, dials } = await scene()
   const writes: number[] = []
   const socket = dials(RAFT_PORT)[1]
@@ -165,8 +168,25 @@ test('the first message of a turn is sent at once, and the remaining messages sh
     done()
   }
   const sendMany = (count: number): void => {
-    for (let sent = 0; sent < count; sent++) sender.send(2, FED)
+    for (let sent = 0; sent < count; sent++) sender.send(2, message)
   }
+  return { world, sender, writes, sendMany }
+}
+
+test('the short messages of a callback are one chunk, and the chunks of later callbacks share a write', async () => {
+  const { world, writes, sendMany } = await writingScene(FED)
+  for (let callbacks = 0; callbacks < 3; callbacks++) {
+    sendMany(200)
+    await Promise.resolve()
+  }
+  expect(writes).toEqual([1])
+  await world.pass(0)
+  expect(writes).toEqual([1, 2])
+})
+
+test('the first message of a turn is sent at once, and the remaining messages share one socket write', async () => {
+  const damaged: NodeMessage = { to: 'copy', partition: 't/0', message: { type: 'damaged' } }
+  const { world, sender, writes, sendMany } = await writingScene(damaged)
   sendMany(200)
   expect(writes).toEqual([1])
   await world.pass(0)
