@@ -101,7 +101,7 @@ export const LEASE_RULES = [
     'next',
   ],
   ['a follower leaves no gap in its log', 'follower', '«feed.from > log.next»', 'false'],
-  ['a follower rejects corrupt batches', 'follower', 'if («region === undefined»)', 'false'],
+  ['a follower rejects corrupt batches', 'follower', 'if («place === undefined»)', 'false'],
   ["a follower that ends before the log's start skips ahead", 'follower', 'if («first > log.next» &&', 'false'],
   [
     'a follower that skips ahead receives the producer states',

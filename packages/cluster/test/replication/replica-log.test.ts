@@ -90,6 +90,21 @@ it('a replica whose records are all removed refuses an earlier leader after a re
   expect([again.next, accepts(4), accepts(5)]).toEqual([2, false, true])
 })
 
+it('new segment limits apply to the next batch, and also after the files are reopened', () => {
+  const disk = new SimulatedDisk()
+  const log = new ReplicaLog({ fs: disk, directory: '/trips', partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
+  const segments = (): number => disk.list('/trips').filter((name) => name.endsWith('.log')).length
+  log.open()
+  append(log, 3, 10)
+  log.setLimits({ segmentBytes: SMALL_BYTES, segmentEntries: 2 })
+  append(log, 2, 10)
+  expect(segments()).toBe(3)
+  log.close()
+  log.open()
+  append(log, 2, 10)
+  expect(segments()).toBe(5)
+})
+
 it('a replica log closes without an error if its disk fails, because other replicas share its thread', () => {
   const disk = new SimulatedDisk()
   const log = new ReplicaLog({ fs: disk, directory: '/trips', partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
