@@ -124,6 +124,13 @@ describe('npm run bench', () => {
     expect(stderr).toMatch(/^\| ten warm threads, no sync \| [\d,]+ \| [\d,]+ \| [\d.]+ \(/m)
   })
 
+  it('measures appends to topics that each have a reader', { tags: 'deep', timeout: 180_000 }, async () => {
+    const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'followed-host')
+    const values = valuesOf(stdout)
+    expect(Object.keys(values)).toEqual(['followed-host/8', 'followed-host/48', 'followed-host/200'])
+    for (const value of Object.values(values)) expect(value).toBeGreaterThan(0)
+  })
+
   it('measures stages, and finds the threads of each role', { tags: 'deep', timeout: 180_000 }, async () => {
     const cases = ['stage-speed', 'stage-delay', 'stage-cpu', 'subscription-cpu']
     const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.02', '--only', ...cases)

@@ -41,7 +41,7 @@ import { store } from './store.js'
 import { topicAppendCluster, topicAppendHost } from './topic-append.js'
 import { topics } from './topics.js'
 import { transformCluster, transformHost } from './transform.js'
-import { waitingCluster, waitingHost } from './waiting.js'
+import { followedCluster, followedHost, waitingCluster, waitingHost } from './waiting.js'
 import { warmThreads } from './warm-threads.js'
 
 /** All cases, in run order. */
@@ -67,6 +67,7 @@ export const CASES: readonly Case[] = [
   topics,
   topicAppendHost,
   waitingHost,
+  followedHost,
   shared,
   sharedAppend,
   jobs,
@@ -87,6 +88,7 @@ export const CASES: readonly Case[] = [
   cluster,
   topicAppendCluster,
   waitingCluster,
+  followedCluster,
   transformCluster,
   nodeThreads,
   security,
