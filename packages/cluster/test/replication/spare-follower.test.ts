@@ -37,7 +37,7 @@ function setUp() {
     if (fedAtMs.length > feeds) answer(SPARE, log.next)
     state.nowMs++
   }
-  return { replicator, fedAtMs, step }
+  return { replicator, log, fedAtMs, answer, step }
 }
 
 it('the spare follower is sent batches every 50 ms while commits are fast', () => {
@@ -61,4 +61,45 @@ it('the spare follower is sent batches at once when the lease ends', () => {
   replicator.spareNone()
   step({ appends: false })
   expect(fedAtMs).toEqual([0, 20])
+})
+
+it('a reply needs no further pump while only the spare follower lacks batches', () => {
+  const { replicator, log, answer, step } = setUp()
+  for (let ms = 0; ms < 20; ms++) step()
+  expect(replicator.isPumped(log.next)).toBe(true)
+  step({ isStalled: true })
+  answer(PROMPT, log.next)
+  expect([replicator.isPumped(log.next - 1), replicator.isPumped(log.next)]).toEqual([true, true])
+})
+
+it('a pump is needed after a write, a partial commit, a gap, and once the spare follower is needed', () => {
+  const causes: ((scene: ReturnType<typeof setUp>) => number)[] = [
+    ({ log }) => log.next++,
+    ({ log }) => log.next - 1,
+    ({ log, replicator }) => {
+      const next = log.next - 2
+      replicator.answered(PROMPT, { type: 'fed', epoch: 1, session: 1, next, synced: next, committed: 0, isGap: true })
+      return next
+    },
+    ({ log, replicator }) => {
+      replicator.spareNone()
+      return log.next - 2
+    },
+  ]
+  for (const cause of causes) {
+    const scene = setUp()
+    for (let ms = 0; ms < 20; ms++) scene.step()
+    for (let ms = 0; ms < 2; ms++) scene.step({ isStalled: true })
+    expect(scene.replicator.isPumped(scene.log.next - 2)).toBe(true)
+    expect(scene.replicator.isPumped(cause(scene))).toBe(false)
+  }
+})
+
+it('a pump is needed after a reply of a follower that had reached its limit of chunks in flight', () => {
+  const { replicator, log, answer, step } = setUp()
+  for (let ms = 0; ms < 12; ms++) step({ isStalled: true })
+  answer(PROMPT, 8)
+  expect([log.next, replicator.isPumped(0)]).toEqual([12, false])
+  replicator.pump(0)
+  expect(replicator.isPumped(0)).toBe(true)
 })
