@@ -1,6 +1,7 @@
 // Operations that Bun cannot support are rejected, and the log stays usable.
 
 import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readlinkSync } from 'node:fs'
 import { Walrus } from 'walrus-log'
 
 const print = ({ code, offset }) => console.log(String(code ?? offset))
@@ -8,7 +9,11 @@ const print = ({ code, offset }) => console.log(String(code ?? offset))
 const walrus = await Walrus.open('./small', { laneBytesMax: 2 ** 21 })
 const producer = (await walrus.topic('large')).producer()
 for (const bytes of [2 ** 22, 1]) await producer.append(new Uint8Array(bytes)).then(print, print)
+for await (const batch of (await walrus.topic('large')).read()) assert.equal(batch.length, 1)
 await walrus.close()
+// Bun does not close the files of a thread that ends, so the log does.
+const isSegment = (name) => existsSync(`/proc/self/fd/${name}`) && readlinkSync(`/proc/self/fd/${name}`).endsWith('.log')
+assert.deepEqual(readdirSync('/proc/self/fd').filter(isSegment), [])
 
 const store = {
   url: 's3://bucket/log',

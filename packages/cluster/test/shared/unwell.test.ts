@@ -120,6 +120,17 @@ test("while the package's files are missing everywhere, the owner stays, and sch
   expect([...owner.failures, ...other.failures]).toEqual([])
 })
 
+test("while the package's files are missing, an owner of queues creates and lists topics for another process", async () => {
+  const [directory, installed] = [temporaryDirectory(), install()]
+  const owner = await startUnwell(directory, { installed })
+  const other = await startUnwell(directory, { installed })
+  expect([await other.run('add'), await owner.run('pool')]).toEqual(['ok', 'ok'])
+  fs.renameSync(installed, `${installed}.away`)
+  // A second topic would get a sync thread of its own.
+  for (const command of ['create', 'list', 'add', 'append']) expect(await other.run(command)).toBe('ok')
+  expect([...owner.failures, ...other.failures]).toEqual([])
+})
+
 test("a consumer continues while the package's files are missing", async () => {
   const [directory, installed] = [temporaryDirectory(), install()]
   const topic = await (await openShared(directory)).topic('t', JSON_VALUES)

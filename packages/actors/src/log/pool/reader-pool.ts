@@ -15,6 +15,7 @@ import {
 } from '@walrus-log/core'
 import { entryUrl } from '../../runtime/entries.js'
 import { missingError } from '../../runtime/load-part.js'
+import { IS_NODE } from '../../runtime/threads/thread-flags.js'
 import { closedError } from '../common/errors.js'
 import { loadFileSystem } from '../common/file-system.js'
 import type { ReaderPoolSnapshot } from '../common/stats.js'
@@ -85,7 +86,7 @@ export class ReaderPool {
       const message = `${this.#directory} was replaced while it was open; close the log and open it again`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'directory' })
     }
-    if (!this.#pool.wasUsed && this.#standIn?.takes(name)) {
+    if (this.#standIn !== undefined && this.#pool.snapshot.threads === 0 && this.#standIn.takes(name)) {
       try {
         return await this.#standIn.run(name, args)
       } catch (error) {
@@ -102,7 +103,10 @@ export class ReaderPool {
 
   async #closeFiles(): Promise<void> {
     this.#closesFiles = true
-    const { threads } = this.#pool.snapshot
+    await this.#closeFilesIn(this.#pool.snapshot.threads)
+  }
+
+  async #closeFilesIn(threads: number): Promise<void> {
     const left = new Int32Array(new SharedArrayBuffer(4)).fill(threads)
     await Promise.all(Array.from({ length: threads }, () => this.#run(left, { name: 'closeFiles' })))
   }
@@ -155,6 +159,11 @@ export class ReaderPool {
     this.#pool.keepThread()
   }
 
+  /** Starts a thread unless there is one, with a task that has nothing to do there. After a failure, the next real task tries again. */
+  startThread(): void {
+    if (this.#pool.snapshot.threads === 0 && this.#coldEnded === undefined) this.#closeFilesIn(1).catch(() => {})
+  }
+
   snapshot(): ReaderPoolSnapshot {
     return this.#pool.snapshot
   }
@@ -165,6 +174,8 @@ export class ReaderPool {
 
   /** Waits for running tasks and ends the threads. */
   async close(): Promise<void> {
+    // Only Node closes the files of a thread that ends.
+    if (!IS_NODE) await this.#closeFiles().catch(() => {})
     await Promise.all([this.#pool.close(), this.endCold()])
   }
 }

@@ -127,6 +127,8 @@ export class Host implements LogHost, LocalCalls {
   queue = (request: RelayedRequest, process?: number) => this.#built.queues.handle(request, process)
   moveQueues = (target: ScheduleTarget) => this.#built.queues.move(target)
   threadEnded = (client: number) => this.#built.queues.threadEnded(client)
+  /** For a shared log. Its owner must go on serving the other processes during `npm ci`, when no thread can start. */
+  processJoined = () => this.#files.pool.startThread()
   /** For a shared log: the process has died, or closed the log. */
   processEnded = (process: number) => this.#built.queues.processEnded(process)
 
