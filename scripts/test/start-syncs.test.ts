@@ -14,9 +14,9 @@ it.runIf(process.platform === 'linux')('a restart of the tutorial syncs no parti
   const count = (start: string, caller: string): number =>
     starts[start].syncs.filter(({ callers }) => callers.includes(caller)).length
 
-  // Two for each of the 24 partitions: its new folder, and the folder above.
-  expect(count('first start', 'recoverPartition')).toBeGreaterThan(0)
-  expect(count('first start', 'recoverPartition')).toBeLessThanOrEqual(2 * 24)
+  // Each of the 24 partitions is created with its topic's stage.
+  expect(count('first start', 'syncInPool')).toBeGreaterThanOrEqual(2 * 24)
+  expect(count('first start', 'recoverPartition')).toBe(0)
   // A slow first start also trims the topic of staged transactions, which changes that partition.
   const recovered = starts['after a close'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))
   expect(recovered.filter(({ file }) => !file.includes('__walrus_staged'))).toEqual([])

@@ -96,6 +96,23 @@ export class SimulatedHosts {
       }
       releases.push(replace(prototype, name, call as never))
     }
+    // A file system that reads stubs lacks these calls.
+    const rawOf = (file: string): FileSystem | undefined => {
+      const disk = this.#hostOf(file)?.fs
+      return disk?.raw ?? disk
+    }
+    const { makeUnsyncedDirectory, syncTogether } = prototype
+    releases.push(
+      replace(prototype, 'makeUnsyncedDirectory', (directory) => {
+        const disk = rawOf(directory)
+        if (disk === undefined) makeUnsyncedDirectory(directory)
+        else disk.makeUnsyncedDirectory!(directory)
+      }),
+      replace(prototype, 'syncTogether', (unsynced) => {
+        const disk = rawOf(unsynced.directories[0])
+        return disk === undefined ? syncTogether(unsynced) : disk.syncTogether!(unsynced)
+      }),
+    )
     const locks = new Set<number>()
     /** The lock needs a real file, which is closed when the story ends, if not before. */
     const openLock = (): number => {

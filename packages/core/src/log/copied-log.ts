@@ -37,8 +37,12 @@ function markerOf(namespace: string, identify: Identify): string | undefined {
 /** Whether a namespace's directory is new, or known to be durable. */
 export function isDurable(fs: FileSystem, namespace: string, identify = identifyOnDisk): boolean {
   if (fs.exists(markerOf(namespace, identify) ?? path.join(namespace, WATERMARKS_FILE))) return true
-  return fs.list(namespace).every((name) => [LOCK_FILE, SHARED_FOLDER, GIT_IGNORE_FILE].includes(name))
+  return isEmptyLog(fs, namespace)
 }
+
+/** Whether a namespace's directory has only the files that precede a log's own. */
+export const isEmptyLog = (fs: FileSystem, namespace: string): boolean =>
+  fs.list(namespace).every((name) => [LOCK_FILE, SHARED_FOLDER, GIT_IGNORE_FILE].includes(name))
 
 /** Makes a namespace's directory durable, unless it is known to be. Call it under the lock, before `openWatermarks`. */
 export function syncIfCopied(fs: FileSystem, namespace: string, identify = identifyOnDisk): void {

@@ -7,6 +7,8 @@ import { publishFile, readWholeFile } from '../storage/publish-file.js'
 export const LOG_ID_FILE = 'log.id'
 const LOG_ID = /^[0-9a-f]{32}\n$/
 
+export const encodeLogId = (id: string): Uint8Array => Buffer.from(`${id}\n`, 'latin1')
+
 /** Returns undefined if the file is damaged or missing, as in a log last written by a release without ids. */
 export function loadLogId(fs: FileSystem, directory: string): string | undefined {
   const file = path.join(directory, LOG_ID_FILE)
@@ -19,7 +21,7 @@ export function loadLogId(fs: FileSystem, directory: string): string | undefined
 export function ensureLogId(fs: FileSystem, directory: string, id: string): void {
   if (loadLogId(fs, directory) !== undefined) return
   try {
-    publishFile(fs, directory, LOG_ID_FILE, Buffer.from(`${id}\n`, 'latin1'))
+    publishFile(fs, directory, LOG_ID_FILE, encodeLogId(id))
   } catch (error) {
     if (!isDiskFull(error)) throw error
   }

@@ -7,6 +7,12 @@ export const TEMPORARY_SUFFIX = '.tmp'
 
 /** Atomically and durably writes a small file. After a crash it holds either all of `bytes` or its previous content. */
 export function publishFile(fs: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
+  replaceFile(fs, directory, name, bytes)
+  fs.syncDirectory(directory)
+}
+
+/** Like `publishFile`, but the caller must sync the directory. */
+export function replaceFile(fs: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
   const file = path.join(directory, name)
   const temporary = file + TEMPORARY_SUFFIX
   if (fs.exists(temporary)) fs.remove(temporary)
@@ -21,7 +27,6 @@ export function publishFile(fs: FileSystem, directory: string, name: string, byt
     handle.close()
   }
   fs.rename(temporary, file)
-  fs.syncDirectory(directory)
 }
 
 /**

@@ -4,6 +4,7 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { offsetEndOfIndex } from '#core/format/index-file.js'
 import { WATERMARKS_FILE } from '#core/format/watermarks-file.js'
+import { maybeBeginLog } from '#core/log/begin-log.js'
 import { beginPartition } from '#core/log/begin-partition.js'
 import { loadProducers } from '#core/log/producers/producer-file.js'
 import { quarantinePartition } from '#core/log/recovery/quarantine-partition.js'
@@ -11,7 +12,8 @@ import { removeTrimmed } from '#core/log/retention/trim.js'
 import { STATE_FILE, writeState } from '#core/log/state-file.js'
 import { KNOWN_FEATURES } from '#core/log/topics/features.js'
 import { findMissingPartitions, openKnownPartitions } from '#core/log/topics/known-partitions.js'
-import { TopicStore } from '#core/log/topics/topic-store.js'
+import { maybeCommitStage, stageTopic, syncIfCommitted } from '#core/log/topics/topic-stage.js'
+import { newTopicConfig, TopicStore } from '#core/log/topics/topic-store.js'
 import type { WalOptions } from '#core/log/wal/wal.js'
 import { maybeBarEarlierReleases, WAL_FOLDER } from '#core/log/wal/wal-folder.js'
 import { replayWal } from '#core/log/wal/wal-replay.js'
@@ -181,6 +183,24 @@ describe('after a power failure, the markers of known partitions', () => {
       (after) => expect(findMissingPartitions(after, LOG)).toEqual([]),
     )
   })
+})
+
+it('a power failure keeps a new log, and a topic whose stage was committed', async () => {
+  const disk = new SimulatedDisk()
+  disk.makeDirectory(LOG)
+  checkPowerFailures(
+    disk,
+    () => maybeBeginLog(disk, LOG, '0'.repeat(32), { opening: 1, pid: 1, openedMs: 1 }),
+    (after, isDone) => isDone && expect(after.list(LOG).sort()).toEqual(['.partitions', 'log.id', WATERMARKS_FILE]),
+  )
+  await disk.syncTogether(stageTopic(disk, LOG, newTopicConfig('t0', {}, { durability: 'disk', createdMs: 1 }))!)
+  checkPowerFailures(
+    disk,
+    () => maybeCommitStage(disk, LOG, 't0') && syncIfCommitted(disk, LOG, 't0'),
+    (after, isDone) => {
+      if (isDone || after.exists(PARTITION)) expect(new TopicStore(after, LOG).get('t0').createdMs).toBe(1)
+    },
+  )
 })
 
 it('a power failure keeps the file that bars earlier releases, even if the process that wrote it has died', () => {

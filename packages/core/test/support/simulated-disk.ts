@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { RESERVE_FILE } from '#core/storage/disk-reserve.js'
-import type { FileSystem, OpenFile } from '#core/storage/file-system.js'
+import type { FileSystem, OpenFile, Unsynced } from '#core/storage/file-system.js'
 import { below, type Random } from './random.js'
 import { SimulatedDirectory } from './simulated-directory.js'
 import { SECTOR_BYTES, SimulatedFile } from './simulated-file.js'
@@ -281,6 +281,25 @@ export class SimulatedDisk implements FileSystem {
       this.#step('metadata', `makeDirectory ${name}`)
       this.#directory(path.dirname(name)).set(path.basename(name), new SimulatedDirectory())
       this.syncDirectory(path.dirname(name))
+    }
+  }
+
+  makeUnsyncedDirectory(directory: string): void {
+    this.#step('metadata', `makeUnsyncedDirectory ${directory}`)
+    if (this.#entry(directory) !== undefined) return
+    if (this.bytesFree <= 0 && !this.#isCalm) {
+      this.#count('disk full')
+      throw systemError('ENOSPC', 'the disk is full')
+    }
+    this.#directory(path.dirname(directory)).set(path.basename(directory), new SimulatedDirectory())
+  }
+
+  /** Syncs in a random order, so that a crash may find any of them done. */
+  async syncTogether({ files, directories }: Unsynced): Promise<void> {
+    for (const left = [...files, ...directories]; left.length > 0; ) {
+      const [name] = left.splice(below(this.#chance, left.length), 1)
+      if (directories.includes(name)) this.syncDirectory(name)
+      else this.open(name, 'write').sync()
     }
   }
 

@@ -161,6 +161,16 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
   fs.syncDirectory(folder)
 }
 
+/**
+ * Replaces `openKnownPartitions` in a new log. The caller must sync the namespace. The opening's marker matters only together with that of a
+ * partition, so it is synced with the first of those.
+ */
+export function beginKnownPartitions(fs: FileSystem, namespace: string, opening: number): void {
+  const folder = path.join(namespace, PARTITIONS_FOLDER)
+  fs.makeUnsyncedDirectory!(folder)
+  createIfRoom(fs, path.join(folder, openingFile(opening)))
+}
+
 /** Creates the partition's marker, and syncs it if `isDurable`. Call it once the partition's folder durably contains a file. */
 export function notePartition(fs: FileSystem, directory: string, isDurable = false): void {
   const folder = path.join(namespaceOf(directory), PARTITIONS_FOLDER)

@@ -15,6 +15,12 @@ import { publishFile, readWholeFile } from '../../storage/publish-file.js'
 /** A new file is preallocated to this size, so that watermarks can still be written after the disk fills up. */
 const FILE_BYTES_MIN = 4096
 
+export function encodeNewWatermarks(header: WatermarksHeader): Uint8Array {
+  const bytes = new Uint8Array(FILE_BYTES_MIN)
+  bytes.set(encodeWatermarksHeader(header))
+  return bytes
+}
+
 /** Reads a namespace's watermarks file. Returns undefined if it does not exist. */
 export function loadWatermarks(fs: FileSystem, directory: string): Region | undefined {
   const file = path.join(directory, WATERMARKS_FILE)
@@ -66,9 +72,7 @@ export function openWatermarks(
 ): Map<string, WatermarkEntry> {
   const known = loadWatermarks(fs, directory)
   if (known === undefined || decodeWatermarksHeader(known) === undefined) {
-    const bytes = new Uint8Array(FILE_BYTES_MIN)
-    bytes.set(encodeWatermarksHeader(header))
-    publishFile(fs, directory, WATERMARKS_FILE, bytes)
+    publishFile(fs, directory, WATERMARKS_FILE, encodeNewWatermarks(header))
     return new Map()
   }
   const file = fs.open(path.join(directory, WATERMARKS_FILE), 'write')
