@@ -21,6 +21,9 @@ export const SCENARIOS = {
   // The first checkpoint begins 10 s after the write-ahead log.
   wal: { loads: 'wal', extraMs: 11_000, work: ['checkpoint'] },
   admin: { loads: 'admin', steps: 25 },
+  creation: { loads: 'admin', kills: 3, steps: 25 },
+  epochs: { loads: 'epochs', kills: 3, steps: 20 },
+  'shared-epochs': { loads: 'epochs', open: { shared: true }, processes: 2, kills: 2, steps: 20 },
   cleanup: { loads: 'retention compaction', steps: 300, work: ['compaction', 'compression'] },
   groups: { loads: 'groups' },
   transactions: { loads: 'transactions' },

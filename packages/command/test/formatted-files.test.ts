@@ -17,7 +17,8 @@ test.each(Object.keys(FORMATTERS))('a log whose JSON files were saved with %s is
   fs.writeFileSync(input, '{"n":1}\n')
   const ingest = ['ingest', input, '--resume', '--partitions', '1', '--dir', dir]
   await walrus(ingest)
-  // The second opening writes the topic's history.
+  // The first record of the second opening writes the topic's history.
+  fs.appendFileSync(input, '{"n":2}\n')
   await walrus(ingest)
   const settingsIn = (log: string): string => fs.readFileSync(path.join(log, 'default', 'rows', 'topic.json'), 'utf8')
   const written = settingsIn(dir)
@@ -38,5 +39,5 @@ test.each(Object.keys(FORMATTERS))('a log whose JSON files were saved with %s is
   await log.close()
   expect(events).toEqual([])
   expect(await walrus(ingest)).toMatchObject({ code: 0 })
-  expect((await walrus(['read', 'rows', '--values', '--dir', dir])).stdout).toBe('{"n":1}\n')
+  expect((await walrus(['read', 'rows', '--values', '--dir', dir])).stdout).toBe('{"n":1}\n{"n":2}\n')
 })

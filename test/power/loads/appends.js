@@ -2,7 +2,8 @@
 
 import assert from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { oneIn } from '../random.js'
+import { keyOf } from '../promises.js'
+import { anyOf, oneIn } from '../random.js'
 import { appendSome, audit, markShown, openTopic, times } from '../records.js'
 
 /** @import { Load } from './load.js' */
@@ -42,6 +43,28 @@ export async function unsynced({ walrus, promises, forever }) {
   return {
     run: () => Promise.all(topics.map((topic) => forever(() => step(topic)))),
     check: () => Promise.all(topics.map((topic) => audit(promises, topic))),
+  }
+}
+
+/** Topics whose first record after an opening must save their epoch. A position in a lost epoch would be refused. @type {Load} */
+export async function epochs({ walrus, promises, forever }) {
+  const topics = await times(6, (index) => openTopic(walrus, `epochs${index}`))
+  /** @param {import('../promises.js').Topic} topic */
+  async function readOn(topic) {
+    const positions = promises.marked('position', keyOf(topic)).at(-1)?.map(String) ?? []
+    let last
+    for await (const { position } of topic.read({ positions })) last = position
+    if (last !== undefined) promises.mark('position', keyOf(topic), last)
+  }
+  async function step() {
+    const topic = anyOf(topics)
+    await appendSome(promises, topic, 'e')
+    await readOn(topic)
+    promises.mark('hot')
+  }
+  return {
+    run: () => forever(step),
+    check: () => Promise.all(topics.map((topic) => readOn(topic).then(() => audit(promises, topic)))),
   }
 }
 

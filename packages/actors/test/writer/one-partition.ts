@@ -13,7 +13,7 @@ import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { ThreadsByTurns } from '../simulation/threads-by-turns.js'
 
 const SLOT = 0
-const PRODUCER_ID = 2 ** 52
+export const PRODUCER_ID = 2 ** 52
 export const DIRECTORY = '/log/t/0'
 
 /** A named producer's batch. */

@@ -1,6 +1,7 @@
 // Carries a partition's state from its writer to the next one, without the host's thread.
 
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
+import type { TopicHistory } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { PendingSeals } from '../commit/messages.js'
 import type { PartitionAssignment } from './messages.js'
@@ -12,6 +13,8 @@ export interface Handover {
   seals: PendingSeals
   /** See `PartitionProgress`. */
   mayBeUnsynced: boolean
+  /** See `PartitionAssignment`. The host's copy may have been saved since. */
+  unsavedHistory: TopicHistory | undefined
 }
 
 const channelOf = (memory: SharedMemory, slot: number): BroadcastChannel =>

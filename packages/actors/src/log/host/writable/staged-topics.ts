@@ -1,5 +1,5 @@
 import { type FileSystem, inOrder, type Remote, type TopicRequest } from '@walrus-log/core'
-import type { TopicDefaults, OpenedFiles, OpeningCalls } from '../../common/opening-calls.js'
+import type { OpenedFiles, OpeningCalls, TopicDefaults } from '../../common/opening-calls.js'
 
 type StagingCalls = Remote<Pick<OpeningCalls, 'openTopicIfExists' | 'stageTopic' | 'createTopic'>>
 

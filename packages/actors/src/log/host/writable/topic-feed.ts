@@ -72,6 +72,8 @@ export class TopicFeed implements TopicFeedCalls {
     const { config, partitions } = place
     const before = this.#posted.get(place)
     if (before?.config === config && (before.recoversProducers || refusesAppends(before.owner))) return place
+    // After a failure, the writer still saves it before the first record.
+    await this.#topics.histories.savePostponed(place).catch(() => {})
     const owner = await this.#files.pool.store.ownerOf(config).catch(() => config.owner ?? undefined)
     const recoversProducers = before?.recoversProducers || (!refusesAppends(owner) && (await this.#register(place)))
     const topic = { config, partitions, owner, recoversProducers }
