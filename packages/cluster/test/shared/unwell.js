@@ -26,10 +26,6 @@ const commands = {
   list: () => walrus.topics(),
   add: async () => (await walrus.queue('q')).add(1),
   create: async () => (await walrus.topic(`t-${process.pid}`, { codec: 'json' })).append(1),
-  // The pool has a thread that has loaded its code once it has done a task.
-  pool: async () => {
-    while (!(await walrus.inspect()).log?.readerPool.done) await new Promise((resolve) => setTimeout(resolve, 10))
-  },
   close: () => walrus.close(),
   leak: async () => [leak(), setInterval(leak, 5)],
 }

@@ -122,9 +122,14 @@ test("while the package's files are missing everywhere, the owner stays, and sch
 
 test("while the package's files are missing, an owner of queues creates and lists topics for another process", async () => {
   const [directory, installed] = [temporaryDirectory(), install()]
+  const mark = path.join(temporaryDirectory(), 'pool-has-loaded')
+  const source = `\nprocess.getBuiltinModule('node:fs').writeFileSync(${JSON.stringify(mark)}, '')`
+  fs.appendFileSync(path.join(installed, 'dist/lib/reader-pool.js'), source)
   const owner = await startUnwell(directory, { installed })
+  expect([await owner.run('add'), fs.existsSync(mark)]).toEqual(['ok', false])
   const other = await startUnwell(directory, { installed })
-  expect([await other.run('add'), await owner.run('pool')]).toEqual(['ok', 'ok'])
+  expect(await other.run('add')).toBe('ok')
+  await until(() => fs.existsSync(mark))
   fs.renameSync(installed, `${installed}.away`)
   // A second topic would get a sync thread of its own.
   for (const command of ['create', 'list', 'add', 'append']) expect(await other.run(command)).toBe('ok')
