@@ -20,7 +20,7 @@ import { Host } from '#actors/log/host/writable/host.js'
 import { LargeBatches } from '#actors/log/lanes/large-batches.js'
 import type { FillRequest } from '#actors/log/pool/read-tasks.js'
 import { TaskPool } from '#actors/log/pool/task-pool.js'
-import { ahead, fill, store } from '#actors/log/pool/tasks.js'
+import { ahead, fill, readTails, store } from '#actors/log/pool/tasks.js'
 import { WriterLoop } from '#actors/log/write/writer-loop.js'
 import type { WriterStart, WriterThreads } from '#actors/log/write/writer-threads.js'
 import { EventedDoorbell } from '#actors/runtime/lanes/doorbell.js'
@@ -266,5 +266,8 @@ function runWhenRung({ words }: SharedMemory, at: number, delayMs: () => number,
 /** The tasks must not keep any file open, because their module outlives the host. */
 async function runTask<Reply>(task: unknown, { name }: { name: string }): Promise<Reply> {
   await new Promise((resolve) => setTimeout(resolve, 3 * Math.random()))
-  return { ahead, fill, store }[name as 'fill']({ ...(task as FillRequest), closesFile: true }) as Promise<Reply>
+  return { ahead, fill, readTails, store }[name as 'fill']({
+    ...(task as FillRequest),
+    closesFile: true,
+  }) as Promise<Reply>
 }

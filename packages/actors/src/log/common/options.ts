@@ -91,7 +91,7 @@ export type LogOptions = {
   laneBytesMax?: number | undefined
   /**
    * The maximum number of segment files that the writers keep open. Idle files are closed and reopened as needed. About a third of them can
-   * share syncs. Each reading thread opens up to 16 more. Default: 2,048.
+   * share syncs. Each reading thread opens up to 16 more, or up to 256 while readers follow many partitions. Default: 2,048.
    */
   openFilesMax?: number | undefined
   /** A module whose default export creates the `FileSystem` for the log's threads. Default: the host's file system. */

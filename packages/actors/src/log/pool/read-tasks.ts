@@ -65,13 +65,44 @@ export type FillReply =
     }
   | { ok: false; error: EncodedError }
 
-/** The number of partition readers that a pool thread keeps open. The least recently used is closed first. */
+/** The limit on a `Tail`. A longer read takes longer than the task around it, so it gains little from sharing one. */
+export const TAIL_BYTES_MAX = 64 * 1024
+
+/** The last `bytes` of an open segment, with the fields of a `FillRequest` and its `from`. An array is cloned faster than an object. */
+export type Tail = [
+  bytes: number,
+  slot: number,
+  losses: number | undefined,
+  directory: string,
+  createdMs: number | undefined,
+  highWatermark: number,
+  ...from: FlatPosition,
+]
+
+type FlatPosition = [baseOffset: number, position: number, offset: number, generation: number | undefined]
+
+/** Reads the new batches of many partitions: see `TailFills`. */
+export interface TailsRequest extends Pick<FillRequest, 'fileSystem' | 'closesFile'> {
+  /** How many files the thread may keep open, if that is more than `READERS_MAX`. */
+  filesMax: number
+  tails: Tail[]
+}
+
+export interface TailsReply {
+  /** For each tail: how many of `batches` it has, and where its reader continues. Undefined if it has none, for whatever reason. */
+  ends: ([bytes: number, ...next: FlatPosition] | undefined)[]
+  /** Verified, in the order of the tails. Copying them costs less than sending each reader's shared memory to the task. */
+  batches: Uint8Array
+}
+
+/** The number of partition readers that a pool thread keeps open, unless `readTails` needs more. The least recently used is closed first. */
 const READERS_MAX = 16
 const readers = new Map<string, SegmentReader>()
 /** An idle reader is closed after this long, so that it does not pin the disk space of a deleted file. */
 const READER_IDLE_MS = 5_000
 const usedMs = new WeakMap<SegmentReader, number>()
 const indexes = new IndexCache()
+let tailWindow: Region | undefined
 const NOWHERE: ReadPosition = { baseOffset: 0, position: 0, offset: 0 }
 
 export async function fileSystemOf({
@@ -107,6 +138,38 @@ export async function fill(request: FillRequest): Promise<FillReply> {
     closeReader(request)
     return { ok: false, error: encodeError(withCode(error)) }
   }
+}
+
+export async function readTails({ fileSystem, closesFile, filesMax, tails }: TailsRequest): Promise<TailsReply> {
+  const fs = await fileSystemOf({ fileSystem })
+  tailWindow ??= Region.allocate(TAIL_BYTES_MAX)
+  const window = tailWindow
+  const batches = new Uint8Array(tails.reduce((sum, [bytes]) => sum + bytes, 0))
+  let at = 0
+  const ends = tails.map((tail): TailsReply['ends'][number] => {
+    const [bytesMax, slot, losses, directory, createdMs, highWatermark, baseOffset, position, offset, generation] = tail
+    const key = { slot, losses, directory, createdMs, skip: false }
+    try {
+      const reader = readerOf(fs, key, Math.max(READERS_MAX, Math.floor(filesMax)))
+      const from = { baseOffset, position, offset, generation }
+      const { bytes, next } = reader.fill(from, window, highWatermark, true, {
+        baseOffset,
+        position: position + bytesMax,
+      })
+      const { isCold } = reader
+      if (closesFile) closeReader(key)
+      // The watermark may be beyond the end that the reader knew, or the segment may have been replaced.
+      if (bytes === 0 || bytes > bytesMax || isCold) return undefined
+      batches.set(window.view(0, bytes), at)
+      at += bytes
+      return [bytes, next.baseOffset, next.position, next.offset, next.generation]
+    } catch {
+      // The reader gets the error when it reads that position with `fill`.
+      closeReader(key)
+      return undefined
+    }
+  })
+  return { ends, batches }
 }
 
 /** Stops silently on an error. The reader gets the error when it reads that position with `fill`. */
@@ -158,7 +221,7 @@ export function locate(
   return cache?.locate(reader, from.offset) ?? { start: reader.locate(from.offset) }
 }
 
-type ReaderKey = Omit<FillRequest, 'from' | 'memory'>
+type ReaderKey = Pick<FillRequest, 'slot' | 'losses' | 'directory' | 'skip' | 'createdMs'>
 
 const keyOf = ({ slot, losses = 0, directory }: ReaderKey): string => `${slot} ${losses} ${directory}`
 
@@ -171,13 +234,13 @@ export function closeIdleReaders(): void {
   }
 }
 
-function readerOf(fs: FileSystem, request: ReaderKey): SegmentReader {
+function readerOf(fs: FileSystem, request: ReaderKey, readersMax = READERS_MAX): SegmentReader {
   closeIdleReaders()
   const key = keyOf(request)
   let reader = readers.get(key)
   if (reader === undefined) {
     reader = segmentReaderOf(fs, request)
-    if (readers.size >= READERS_MAX) {
+    if (readers.size >= readersMax) {
       const [oldest, old] = readers.entries().next().value!
       old.close()
       readers.delete(oldest)

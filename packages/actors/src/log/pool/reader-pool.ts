@@ -1,6 +1,7 @@
 import {
   type AnswerMessage,
   type BackupReport,
+  BoundedFileSystem,
   COLD_READ,
   decodeError,
   type Home,
@@ -19,8 +20,9 @@ import { closedError } from '../common/errors.js'
 import { loadFileSystem } from '../common/file-system.js'
 import type { ReaderPoolSnapshot } from '../common/stats.js'
 import type { BackupReply, BackupRequest } from './backup-task.js'
-import { type AheadRequest, type FillReply, type FillRequest, fill } from './read-tasks.js'
+import { type AheadRequest, type FillReply, type FillRequest, fill, type TailsRequest } from './read-tasks.js'
 import type { NamespaceCalls } from './store-calls.js'
+import { TailFills } from './tail-fills.js'
 import { TaskPool } from './task-pool.js'
 
 /** A request without the fields that the pool adds. Distributes over unions. */
@@ -42,6 +44,12 @@ const COLD_THREADS_MAX = 3
  * after this many tasks that carry one.
  */
 const AHEAD_TASKS_MAX = 32_768
+/**
+ * How many files a thread may keep open for small fills, because reopening a segment costs twice as much as reading its tail. All threads
+ * together keep at most this share of the files that a log may have open.
+ */
+const TAIL_FILES_MAX = 256
+const TAIL_FILES_SHARE = 1 / 8
 const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
 
 /**
@@ -54,12 +62,25 @@ const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
 export class ReaderPool {
   /** Set by a host that has locked the directory. The calls of `store` are refused once it has been replaced. */
   home: Home | undefined
+  readonly #threadsMax = Math.max(2, usableCores())
   readonly #pool: TaskPool
   #cold: TaskPool | undefined
   #coldEnded: Promise<void> | undefined
   readonly #directory: string
   readonly #fileSystem: string | undefined
   readonly #standIn: StandIn | undefined
+  readonly #tails = new TailFills({
+    fill: (request) =>
+      this.#run(this.#closesFiles ? { ...request, closesFile: true } : request, { name: 'fill' }, request.isCold),
+    readTails: (tails, fileSystem) => {
+      const filesMax = Math.min(
+        TAIL_FILES_MAX,
+        (TAIL_FILES_SHARE * BoundedFileSystem.filesMaxOfProcess) / this.#threadsMax,
+      )
+      const request: TailsRequest = { fileSystem, closesFile: this.#closesFiles, filesMax, tails }
+      return this.#run(request, { name: 'readTails' })
+    },
+  })
   #aheadTasks = 0
   #closesFiles = process.platform === 'win32'
   /** The `NamespaceCalls`, run on the pool. A failed call rejects with the error that its task threw. */
@@ -77,7 +98,7 @@ export class ReaderPool {
     this.#standIn = standIn
     this.#directory = directory
     this.#fileSystem = fileSystem
-    this.#pool = taskPool(Math.max(2, usableCores()))
+    this.#pool = taskPool(this.#threadsMax)
   }
 
   async #callStore(name: string, args: unknown[], isCold = false): Promise<unknown> {
@@ -108,7 +129,7 @@ export class ReaderPool {
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    return this.#run(this.#closesFiles ? { ...request, closesFile: true } : request, { name: 'fill' }, request.isCold)
+    return this.#tails.fill(request)
   }
 
   ahead(request: AheadRequest): Promise<boolean> {
@@ -165,6 +186,7 @@ export class ReaderPool {
 
   /** Waits for running tasks and ends the threads. */
   async close(): Promise<void> {
+    this.#tails.close()
     await Promise.all([this.#pool.close(), this.endCold()])
   }
 }

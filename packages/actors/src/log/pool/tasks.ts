@@ -12,7 +12,7 @@ import { closeIdleReaders, fileSystemOf } from './read-tasks.js'
 import { namespaceCalls } from './store-calls.js'
 
 export { backup } from './backup-task.js'
-export { ahead, closeFiles, fill } from './read-tasks.js'
+export { ahead, closeFiles, fill, readTails } from './read-tasks.js'
 
 /** One of `NamespaceCalls`, and the namespace directory that it applies to. */
 export interface StoreTask {
