@@ -4,16 +4,18 @@ import { WalrusError } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
 import { answerCalls } from '#actors/log/forward/answer-calls.js'
 
-/** A call of `queue` waits until one of `settle` names it. */
+/** A call of `queue` or `fetch` waits until one of `settle` names it. */
 function start() {
   const { port1: host, port2: control } = new MessageChannel()
   onTestFinished(() => host.close())
   const waiting = new Map<string, (outcome: unknown) => void>()
+  const wait = (job: string) =>
+    new Promise((resolve, reject) => {
+      waiting.set(job, job === 'bad' ? () => reject(new WalrusError('UNKNOWN_TOPIC', 'it was deleted')) : resolve)
+    })
   answerCalls(control, {
-    queue: (job: string) =>
-      new Promise((resolve, reject) => {
-        waiting.set(job, job === 'bad' ? () => reject(new WalrusError('UNKNOWN_TOPIC', 'it was deleted')) : resolve)
-      }),
+    queue: wait,
+    fetch: wait,
     settle(...jobs: string[]) {
       for (const job of jobs) waiting.get(job)!(`${job} is done`)
     },
@@ -26,22 +28,25 @@ function start() {
   }
 }
 
-test("a queue's answers that are ready together share a message, and wait for no other", async () => {
-  const { call, next } = start()
-  for (const [id, job] of ['a', 'slow', 'bad', 'b'].entries()) call(id, 'queue', job)
-  call(4, 'settle', 'a', 'bad', 'b')
-  expect(await next()).toEqual(['answer', 4, undefined])
-  expect(await next()).toEqual({
-    answers: [
-      ['answer', 0, 'a is done'],
-      ['failure', 2, expect.objectContaining({ message: 'UNKNOWN_TOPIC: it was deleted' })],
-      ['answer', 3, 'b is done'],
-    ],
-  })
-  call(5, 'settle', 'slow')
-  expect(await next()).toEqual(['answer', 5, undefined])
-  expect(await next()).toEqual({ answers: [['answer', 1, 'slow is done']] })
-})
+test.each(['queue', 'fetch'])(
+  'answers of %s that are ready together share a message, and wait for no other',
+  async (name) => {
+    const { call, next } = start()
+    for (const [id, job] of ['a', 'slow', 'bad', 'b'].entries()) call(id, name, job)
+    call(4, 'settle', 'a', 'bad', 'b')
+    expect(await next()).toEqual(['answer', 4, undefined])
+    expect(await next()).toEqual({
+      answers: [
+        ['answer', 0, 'a is done'],
+        ['failure', 2, expect.objectContaining({ message: 'UNKNOWN_TOPIC: it was deleted' })],
+        ['answer', 3, 'b is done'],
+      ],
+    })
+    call(5, 'settle', 'slow')
+    expect(await next()).toEqual(['answer', 5, undefined])
+    expect(await next()).toEqual({ answers: [['answer', 1, 'slow is done']] })
+  },
+)
 
 test('an answer of another method that cannot be cloned fails its own call', async () => {
   const { call, next } = start()

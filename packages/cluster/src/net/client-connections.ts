@@ -18,7 +18,7 @@ import type { Authenticator } from '../security/authenticator.js'
 import { type AdmittedConnection, GREETING_BYTES_MAX } from './access/admission.js'
 import { authenticateClient, mayKnowPartition, nameOfCaller } from './access/client-authentication.js'
 import { type AppendManyArguments, checkAppendMany, runAppendMany } from './calls/append-many.js'
-import { type CallSource, type FollowResult, POLL_BYTES_MAX } from './calls/node-calls.js'
+import { type CallSource, type FollowResult, isGathered, POLL_BYTES_MAX } from './calls/node-calls.js'
 import { unpackArguments } from './calls/packed-batches.js'
 import { errorForClient } from './client-errors.js'
 import { versionRefusal, WRONG_KEY } from './links.js'
@@ -292,7 +292,7 @@ class BinaryConnection implements CallSource {
       // No room is reserved for the batches of a `follow`, so they are omitted if the connection is at its limit.
       if (name === 'follow' && answer[0] === 'answer' && this.#pressingBytes >= this.#options.bytesMax)
         delete (answer[2] as FollowResult).batches
-      const mayWait = isAppend || name === 'queue'
+      const mayWait = isAppend || isGathered(name)
       this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, mayWait, batches)
       freeBytes(batches?.bytes)
     })

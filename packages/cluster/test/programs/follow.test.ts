@@ -1,4 +1,5 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { Duplex } from 'node:stream'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { WorldNode } from '../world/world.js'
 import { append, ConnectedProgram, type Topic } from './connected-program.js'
 import { networkScene } from './network-scene.js'
@@ -157,6 +158,32 @@ test("a thousand waiting follow calls all receive the new end offset, but their 
   const bytes = answers.reduce((sum, { batches }) => sum + (batches?.byteLength ?? 0), 0)
   expect(bytes).toBeGreaterThan(0)
   expect(bytes).toBeLessThanOrEqual(17 * 1024 * 1024)
+})
+
+test('the follow calls of a turn share a socket write, and so do their answers, which wait for no idle partition', async () => {
+  const { world, client, topic, elsewhere, done } = await scene()
+  const idle = await done(client.open('idle'))
+  const placeOf = ({ config }: Topic) => ({ topic: config.name, createdMs: config.createdMs, partition: 0 })
+  const held = { calls: 0, answers: 0 }
+  const { write } = Duplex.prototype
+  const spy = vi.spyOn(Duplex.prototype, 'write').mockImplementation(function (this: Duplex, ...args) {
+    const frame = Buffer.from(args[0])
+    if (this.writableCorked > 0 && frame.includes('answerer') && frame.includes('follow')) held.calls++
+    if (this.writableCorked > 0 && frame.includes('asker') && frame.includes('new record')) held.answers++
+    return write.apply(this, args)
+  })
+  onTestFinished(() => spy.mockRestore())
+  let isIdleAnswered = false
+  void client.destination.follow(placeOf(idle), 0, 1000).then(
+    () => (isIdleAnswered = true),
+    () => {},
+  )
+  const followed = Promise.all(Array.from({ length: 20 }, () => client.destination.follow(placeOf(topic), 0, 1000)))
+  await world.pass(200)
+  await done(append(elsewhere, 'new record'))
+  expect((await done(followed)).map(({ next }) => next)).toEqual(Array(20).fill(1))
+  // The first message of each turn is sent at once.
+  expect([held, isIdleAnswered]).toEqual([{ calls: 20, answers: 19 }, false])
 })
 
 test('a read that the leader never answers is retried at the next leader when the lease moves', async () => {

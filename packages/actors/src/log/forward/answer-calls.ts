@@ -5,7 +5,8 @@ import type { GatheredAnswers } from '../write/messages.js'
 
 /**
  * Answers the host's calls. Those of queues come by the job, and one entry settles many, so the answers that are ready together share a message.
- * Their callers then resume together, and their next jobs share a batch. These answers are plain data, so none can keep the others from being cloned.
+ * Their callers then resume together, and their next jobs share a batch. So do the answers to fetches, which one read of a socket completes for
+ * many partitions. These answers are plain data, so none can keep the others from being cloned.
  *
  * Gathering the calls too gains nothing, and a handler that blocks the host's thread would hold them back.
  */
@@ -19,6 +20,6 @@ export function answerCalls(control: MessagePort, methods: object): void {
   control.on('message', (message: CallMessage) => {
     const call = internStrings(message)
     const [, , name] = call
-    answerCall(methods, call, name === 'queue' ? gather : post)
+    answerCall(methods, call, name === 'queue' || name === 'fetch' ? gather : post)
   })
 }

@@ -74,7 +74,7 @@ export class ClusterSource implements WindowSource {
       const reply = await this.#client.forwardedControl.fetch({ slot, ...wanted, into })
       if (!reply.ok) throw decodeError(reply.error)
       if (this.#isClosed) throw closedError()
-      return reply.bytesNeeded ?? { ...this.#copy(into.at, reply.bytes), next: reply.next, bytes: reply.bytes }
+      return reply.bytesNeeded ?? this.#copy(into.at, reply.bytes, reply.next)
     } catch (error) {
       this.#hasStoreFailed = systemErrorCode(error) === 'STORE_UNAVAILABLE'
       // Otherwise the waiting fetches would time out one group after another.
@@ -85,14 +85,14 @@ export class ClusterSource implements WindowSource {
     }
   }
 
-  #copy(at: number, bytes: number): Pick<Window, 'region' | 'content'> {
+  #copy(at: number, bytes: number, next: Window['next']): Window {
     const { windows, memory } = this.#client
     this.#window ??= windows.takeWindow()
     if (this.#window.region.byteLength < bytes) this.#window = windows.takeLarger(this.#window, bytes)
     const { region } = this.#window
     const content = refill(this.#window)
     region.u8.set(memory.arena.u8.subarray(at, at + bytes))
-    return { region, content }
+    return { region, bytes, content, next }
   }
 
   close(isFree: boolean): void {
