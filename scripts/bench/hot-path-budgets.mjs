@@ -86,6 +86,8 @@ export const START_BUDGETS = {
   'the first append': { threads: 2, syncs: 20, files: 20, kilobytes: 1960 },
   'the first inline append': { threads: 1, syncs: 20, files: 26, kilobytes: 1780 },
   'the first job': { threads: 5, syncs: 37, files: 34, kilobytes: 3100 },
+  'a job in each of 30 logs': { threads: 6, syncs: 630, files: 40, kilobytes: 3000 },
+  "a shared log's 15 queues": { threads: 3, syncs: 100, files: 58, kilobytes: 3600 },
   "a shared log's first job": { threads: 5, syncs: 37, files: 58, kilobytes: 4000 },
   'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 800 },
   'walrus topics': { threads: 1, syncs: 0, files: 30, kilobytes: 2210 },
