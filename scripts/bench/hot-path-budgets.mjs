@@ -20,10 +20,10 @@ import { countersEnv } from './thread-counters.mjs'
 /** Budgets include headroom: 3 % for calls, 5 % for bytes, and less than 1 for small counts. @type {Record<string, Costs>} */
 export const ONE_THREAD_BUDGETS = {
   send: { calls: 3.5, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
-  append: { calls: 46.1, bytes: 1400, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
+  append: { calls: 34.9, bytes: 1175, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
   'topic-append': {
-    calls: 48.1,
-    bytes: 1400,
+    calls: 36.9,
+    bytes: 1175,
     promises: 2.2,
     lookups: 1.2,
     clockReads: 0.03,
@@ -62,7 +62,7 @@ export const PROCESS_BUDGETS = {
   'shared-ask-burst': { calls: 474 },
   'cluster-append': { socketMessages: 6, threadMessages: 2, syncs: 3, poolTasks: 0 },
   'cluster-read': { socketMessages: 8, threadMessages: 6, syncs: 3, poolTasks: 0 },
-  'cluster-append-burst': { calls: 71.5 },
+  'cluster-append-burst': { calls: 59.2 },
   'cluster-read-burst': { calls: 11.5 },
   'cluster-ask': { socketMessages: 20, threadMessages: 12, syncs: 6, poolTasks: 0 },
   'cluster-ask-burst': { calls: 471 },
@@ -83,14 +83,14 @@ const SHARED_RUNS = [
 export const START_BUDGETS = {
   import: { threads: 0, syncs: 0, files: 4, kilobytes: 435 },
   'an actor system': { threads: 0, syncs: 0, files: 9, kilobytes: 610 },
-  'the first append': { threads: 2, syncs: 20, files: 20, kilobytes: 1960 },
-  'the first inline append': { threads: 1, syncs: 20, files: 26, kilobytes: 1780 },
-  'the first job': { threads: 5, syncs: 37, files: 34, kilobytes: 3100 },
-  'a job in each of 30 logs': { threads: 6, syncs: 630, files: 40, kilobytes: 3000 },
-  "a shared log's 15 queues": { threads: 3, syncs: 100, files: 58, kilobytes: 3600 },
-  "a shared log's first job": { threads: 5, syncs: 37, files: 58, kilobytes: 4000 },
+  'the first append': { threads: 2, syncs: 13, files: 20, kilobytes: 1990 },
+  'the first inline append': { threads: 1, syncs: 13, files: 26, kilobytes: 1805 },
+  'the first job': { threads: 2, syncs: 24, files: 29, kilobytes: 2265 },
+  'a job in each of 3 logs': { threads: 4, syncs: 73, files: 31, kilobytes: 2770 },
+  "a shared log's first job": { threads: 3, syncs: 26, files: 55, kilobytes: 3590 },
+  "a shared log's 15 queues": { threads: 3, syncs: 89, files: 55, kilobytes: 3590 },
   'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 800 },
-  'walrus topics': { threads: 1, syncs: 0, files: 30, kilobytes: 2210 },
+  'walrus topics': { threads: 0, syncs: 0, files: 30, kilobytes: 1900 },
 }
 
 /** @type {Record<string, Record<string, number>>} */

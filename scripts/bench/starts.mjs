@@ -15,6 +15,9 @@ const job = (/** @type {string} */ options, directory = 'directory') => `
   await queue.result((await queue.add(1)).id)
   await walrus.close()`
 
+const logs = (/** @type {number} */ count) =>
+  `for (let log = 0; log < ${count}; log++) {${job('{}', "directory + '/' + log")}\n}`
+
 const queues = `
   const walrus = await Walrus.open(directory, { shared: true })
   for (let index = 0; index < 15; index++) (await walrus.queue('q' + index)).work(() => 1)
@@ -34,7 +37,8 @@ export const STARTS = {
   'the first append': append('{}'),
   'the first inline append': append("{ writers: 'inline' }"),
   'the first job': job('{}'),
-  'a job in each of 30 logs': `for (let log = 0; log < 30; log++) {${job('{}', "directory + '/' + log")}\n}`,
+  'a job in each of 3 logs': logs(3),
+  'a job in each of 30 logs': logs(30),
   "a shared log's first append": append('{ shared: true }'),
   "a shared log's first job": job('{ shared: true }'),
   "a shared log's 15 queues": queues,

@@ -12,7 +12,8 @@ for (const bytes of [2 ** 22, 1]) await producer.append(new Uint8Array(bytes)).t
 for await (const batch of (await walrus.topic('large')).read()) assert.equal(batch.length, 1)
 await walrus.close()
 // Bun does not close the files of a thread that ends, so the log does.
-const isSegment = (name) => existsSync(`/proc/self/fd/${name}`) && readlinkSync(`/proc/self/fd/${name}`).endsWith('.log')
+const isSegment = (name) =>
+  existsSync(`/proc/self/fd/${name}`) && readlinkSync(`/proc/self/fd/${name}`).endsWith('.log')
 assert.deepEqual(readdirSync('/proc/self/fd').filter(isSegment), [])
 
 const store = {

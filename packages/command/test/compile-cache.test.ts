@@ -40,7 +40,8 @@ describe.skipIf(process.platform === 'win32')('the compile cache', () => {
 
   test('is left out on a full disk', () => {
     const [HOME, preload] = [temporaryDirectory(), path.join(temporaryDirectory(), 'full.cjs')]
-    const source = "require('fs').statfsSync = () => ({ bavail: 0, bsize: 4096 }); require('module').syncBuiltinESMExports()"
+    const source =
+      "require('fs').statfsSync = () => ({ bavail: 0, bsize: 4096 }); require('module').syncBuiltinESMExports()"
     fs.writeFileSync(preload, source)
     expect(cachesIn(HOME, { HOME, NODE_OPTIONS: `--require "${preload}"` })).toBe(false)
   })
