@@ -116,20 +116,21 @@ async function finish(scene: Scene, supervisor: Supervisor): Promise<void> {
   const { living } = supervisor
   for (const application of living) application.stop()
   await scene.until('every call has ended', () => living.every(({ isIdle }) => isIdle))
-  const untilMs = scene.nowMs + SETTLE_MS_MAX
+  let untilMs = scene.nowMs + SETTLE_MS_MAX
   let contents: Contents
   for (let waitMs = 1500; ; waitMs *= 2) {
     await scene.pass(waitMs)
     contents = await readAfresh(scene)
     try {
       for (const rule of FINAL_RULES) rule(contents, scene.ledger)
-      checkTasks(
-        await scene.settled(
-          'a survivor has listed the jobs',
-          living[0].run(({ walrus }) => readTasks(walrus)),
-        ),
-        scene.ledger,
+      const [jobs, dateMs] = await scene.settled(
+        'a survivor has listed the jobs',
+        living[0].run(({ walrus }) => Promise.all([readTasks(walrus), Date.now()])),
       )
+      // A suspect waits ten times as long as it had run, which a long fault can make minutes.
+      for (const { isSuspect, dueAt = 0 } of jobs)
+        if (isSuspect && dueAt > dateMs) untilMs = Math.max(untilMs, scene.nowMs + dueAt - dateMs + SETTLE_MS_MAX)
+      checkTasks(jobs, scene.ledger)
       const checks = living.map((application) => checkSurvivor(contents, application))
       await scene.settled('the survivors have read the log', Promise.all(checks))
       break
