@@ -14,9 +14,10 @@ it.runIf(process.platform === 'linux')('a restart of the tutorial syncs no parti
   const count = (start: string, caller: string): number =>
     starts[start].syncs.filter(({ callers }) => callers.includes(caller)).length
 
-  // Each of the 24 partitions is created with its topic's stage.
+  // Partitions are created with their topic's stage, except that of the cursor log, whose settings a queue has created before.
   expect(count('first start', 'syncInPool')).toBeGreaterThanOrEqual(2 * 24)
-  expect(count('first start', 'recoverPartition')).toBe(0)
+  const created = starts['first start'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))
+  expect(created.map(({ file }) => file)).toEqual(['./data/default', './data/default/__cursors'])
   // A slow first start also trims the topic of staged transactions, which changes that partition.
   const recovered = starts['after a close'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))
   expect(recovered.filter(({ file }) => !file.includes('__walrus_staged'))).toEqual([])
