@@ -101,7 +101,7 @@ export const ROUTE_RULES = [
   ]),
   inNodes('message of a turn', "routes: a turn's messages share a write", [
     'net/link',
-    'isQueueCall) «this.#writes.gather()»',
+    'isGatheredCall) «this.#writes.gather()»',
     'undefined',
   ]),
   inNodes('short messages of a callback', "routes: a turn's joined messages share a write", [

@@ -24,6 +24,7 @@ function start() {
   const messages = on(host, 'message')
   return {
     call: (id: number, name: string, ...args: string[]) => host.postMessage(['call', id, name, args]),
+    host,
     next: async () => (await messages.next()).value[0],
   }
 }
@@ -52,4 +53,12 @@ test('an answer of another method that cannot be cloned fails its own call', asy
   const { call, next } = start()
   call(0, 'uncloneable')
   expect(await next()).toEqual(['failure', 0, expect.objectContaining({ name: 'DataCloneError' })])
+})
+
+test('calls that share a message are answered as if each had its own', async () => {
+  const { host, call, next } = start()
+  host.postMessage({ calls: ['slow', 'a'].map((job, id) => ['call', id, 'fetch', [job]]) })
+  call(2, 'settle', 'a')
+  expect(await next()).toEqual(['answer', 2, undefined])
+  expect(await next()).toEqual({ answers: [['answer', 1, 'a is done']] })
 })

@@ -28,6 +28,14 @@ const newArena = (chunks: number): { arena: Arena; words: Int32Array } => {
 }
 
 describe('the arena', () => {
+  it('counts its free bytes exactly, unless they exceed what is enough', () => {
+    const { arena } = newArena(96)
+    for (const chunks of [32, 3, 1]) arena.take(chunks * CHUNK)
+    expect(arena.free()).toBe(60 * CHUNK)
+    expect(arena.free(32 * CHUNK)).toBe(60 * CHUNK)
+    expect(arena.free(32 * CHUNK - 1)).toBe(32 * CHUNK)
+  })
+
   it('never allocates a chunk twice when four threads compete, and is empty when they finish', async () => {
     const chunks = BIT_WORDS * 32
     const { arena, words } = newArena(chunks)

@@ -43,8 +43,10 @@ export class FetchMemory {
     return heldShare < (this.#running.has(slot) ? SHARE : SHARE_FIRST)
   }
 
+  /** Exact only from `SHARE` upwards. */
   #heldShare(): number {
-    return this.#heldBytes === 0 ? 0 : this.#heldBytes / (this.#heldBytes + this.#client.memory.chunks.free())
+    const held = this.#heldBytes
+    return held === 0 ? 0 : held / (held + this.#client.memory.chunks.free(held / SHARE - held))
   }
 
   take(slot: number, bytes: number): ArenaRun {

@@ -43,15 +43,15 @@ export class Arena {
     return this.#chunks * ARENA_CHUNK_BYTES
   }
 
-  /** The number of unallocated bytes. */
-  free(): number {
-    let taken = 0
-    for (let word = 0; word < this.#chunks / WORD_BITS; word++) {
-      let bits = Atomics.load(this.#words, this.#bitsAt + word)
-      if (bits === -1) taken += WORD_BITS
-      else for (; bits !== 0; bits &= bits - 1) taken++
+  /** The number of unallocated bytes. Stops counting once they exceed `bytesEnough`, and begins at the end, which is allocated last. */
+  free(bytesEnough = Number.POSITIVE_INFINITY): number {
+    let bytes = 0
+    for (let word = this.#chunks / WORD_BITS - 1; word >= 0 && bytes <= bytesEnough; word--) {
+      let bits = ~Atomics.load(this.#words, this.#bitsAt + word)
+      if (bits === -1) bytes += WORD_BITS * ARENA_CHUNK_BYTES
+      else for (; bits !== 0; bits &= bits - 1) bytes += ARENA_CHUNK_BYTES
     }
-    return (this.#chunks - taken) * ARENA_CHUNK_BYTES
+    return bytes
   }
 
   #takeWithinWord(count: number): number {
