@@ -14,15 +14,24 @@ const { values, positionals } = readOptions(
   {
     rounds: { type: 'number', default: '21', help: 'number of processes per build and start' },
     earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit to compare with' },
+    'compile-cache': { type: 'boolean', help: 'compare this build with and without the cache; needs Node 22 or later' },
   },
   'parts of the names of the starts (default: all)',
 )
 await prepare()
-const builds = [root, buildEarlier(values.earlier)]
 const scratch = mkdtempSync(join(tmpdir(), 'walrus-starts-'))
 process.on('exit', () => rmSync(scratch, { recursive: true, force: true }))
 // Node 20 would read all of these certificates at each start.
 delete process.env['NODE_EXTRA_CA_CERTS']
+
+/** @typedef {{ path: string, env?: Record<string, string> }} Build */
+/** @type {Build[]} */
+const builds = values['compile-cache']
+  ? [
+      { path: root, env: { NODE_COMPILE_CACHE: join(scratch, 'cache') } },
+      { path: root, env: { NODE_DISABLE_COMPILE_CACHE: '1' } },
+    ]
+  : [{ path: root }, { path: buildEarlier(values.earlier) }]
 
 const report = join(scratch, 'report.cjs')
 writeFileSync(
@@ -31,11 +40,14 @@ writeFileSync(
     process.on('exit', () => require('node:fs').writeSync(1, '\\n' + JSON.stringify(process.resourceUsage())))`,
 )
 
-/** @param {string} build @param {string} name */
-function measure(build, name) {
+/** @param {Build} build @param {string} name */
+function measure({ path, env }, name) {
   const directory = mkdtempSync(join(scratch, 'data-'))
   const run = (/** @type {string} */ start) =>
-    execFileSync(process.execPath, ['-r', report, ...argumentsOf(build, start, directory)], { encoding: 'utf8' })
+    execFileSync(process.execPath, ['-r', report, ...argumentsOf(path, start, directory)], {
+      encoding: 'utf8',
+      env: { ...process.env, ...env },
+    })
   if (name === 'walrus topics') run('the first inline append')
   const beganMs = performance.now()
   const output = run(name)
@@ -57,7 +69,7 @@ const printRow = (/** @type {string} */ name, /** @type {string[]} */ cells) =>
 
 printRow(
   '',
-  UNITS.flatMap((unit) => [unit, values.earlier, 'ratio']),
+  UNITS.flatMap((unit) => [unit, values['compile-cache'] ? 'no cache' : values.earlier, 'ratio']),
 )
 for (const name of Object.keys(STARTS)) {
   if (positionals.length > 0 && !positionals.some((part) => name.includes(part))) continue
