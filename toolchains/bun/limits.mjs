@@ -9,7 +9,7 @@ const print = ({ code, offset }) => console.log(String(code ?? offset))
 const walrus = await Walrus.open('./small', { laneBytesMax: 2 ** 21 })
 const producer = (await walrus.topic('large')).producer()
 for (const bytes of [2 ** 22, 1]) await producer.append(new Uint8Array(bytes)).then(print, print)
-for await (const batch of (await walrus.topic('large')).read()) assert.equal(batch.length, 1)
+for await (const batch of (await walrus.topic('large')).read()) assert.equal(batch.count, 1)
 await walrus.close()
 // Bun does not close the files of a thread that ends, so the log does.
 const isSegment = (name) =>
