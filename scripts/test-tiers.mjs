@@ -52,7 +52,7 @@ export const ENTRIES = {
     ...below(`${CORE}/log`, 'state-file topic-store'),
     ...below(`${CLUSTER}/replication`, 'many-replicas partition'),
     `${STORE}/protocol/scale`,
-    ...below('examples', 'bank-account kafka leaderboard'),
+    ...below('examples', 'bank-account job-flows kafka leaderboard'),
   ],
   deep: [
     ...Object.values(NEEDS).flat(),
