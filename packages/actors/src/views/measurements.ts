@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { BUFFER_METRICS } from '../log/common/buffer-metrics.js'
-import { QUEUE_METRICS } from '../log/common/queue-stats.js'
+import { type HistogramSuffix, QUEUE_METRICS } from '../log/common/queue-stats.js'
 import { LOG_PATH } from '../log/common/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 
@@ -16,11 +16,14 @@ export interface Metric {
   isCounter: boolean
   /** Whether the metric has the label `quantile`, which Prometheus reserves for summaries. */
   isSummary?: boolean
+  isHistogram?: boolean
 }
 
 export interface Measurement {
   value: number
   labels: Record<string, string | number>
+  /** Appended to the name of a histogram. */
+  suffix?: HistogramSuffix
 }
 
 /** The names follow Prometheus' conventions: the unit comes last, and counters end in `_total`. */
@@ -80,7 +83,12 @@ export const METRICS: readonly Metric[] = [
     isCounter: true,
   },
   ...BUFFER_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
-  ...QUEUE_METRICS.map(({ name, help }) => ({ name, help, isCounter: false })),
+  ...QUEUE_METRICS.map(({ name, help, type }) => ({
+    name,
+    help,
+    isCounter: type === 'counter',
+    isHistogram: type === 'histogram',
+  })),
 ]
 
 /** Inspects the system. A closed system has no measurements, and must not break the collection of other metrics. */

@@ -1,3 +1,4 @@
+import { HISTOGRAM_SUFFIXES } from '../log/common/queue-stats.js'
 import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, measure } from './measurements.js'
 
@@ -30,23 +31,27 @@ type BatchCallback = (result: BatchResult) => Promise<void>
 
 /**
  * Reports an actor system to an OpenTelemetry meter. The metrics are those of `actorMetrics`, with dots for underscores in
- * their names. Each collection inspects the system once. Returns a function that stops the reporting.
+ * their names. OpenTelemetry cannot observe a histogram, so its buckets, sum and count are three counters. Each collection inspects the system once. Returns a function that stops the reporting.
  */
 export function observeActors(system: Inspectable, meter: OpenTelemetryMeter): () => void {
   checkFunction('observeActors', 'system', system?.inspect)
   checkFunction('observeActors', 'meter', meter?.createObservableGauge)
-  const instruments = METRICS.map(({ name, help, isCounter }) => {
-    const options = { description: help }
-    const dotted = name.replace(/_total$/, '').replaceAll('_', '.')
-    const instrument = isCounter
-      ? meter.createObservableCounter(dotted, options)
-      : meter.createObservableGauge(dotted, options)
-    return { name, instrument }
-  })
+  const instruments = METRICS.flatMap(({ name, help, isCounter, isHistogram }) =>
+    (isHistogram ? HISTOGRAM_SUFFIXES : [undefined]).map((suffix) => {
+      const options = { description: help }
+      const dotted = `${name.replace(/_total$/, '')}${suffix ?? ''}`.replaceAll('_', '.')
+      const instrument =
+        isCounter || isHistogram
+          ? meter.createObservableCounter(dotted, options)
+          : meter.createObservableGauge(dotted, options)
+      return { name, suffix, instrument }
+    }),
+  )
   const observe: BatchCallback = async (result) => {
     const measured = await measure(system)
-    for (const { name, instrument } of instruments) {
-      for (const { value, labels } of measured.get(name) ?? []) result.observe(instrument as never, value, labels)
+    for (const { name, suffix, instrument } of instruments) {
+      for (const each of measured.get(name) ?? [])
+        if (each.suffix === suffix) result.observe(instrument as never, each.value, each.labels)
     }
   }
   const all = instruments.map(({ instrument }) => instrument as never)

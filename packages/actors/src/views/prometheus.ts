@@ -67,23 +67,27 @@ class PrometheusMetric {
   /** Mutable, because an OpenMetrics registry strips `_total` from a counter's name and appends it to each sample instead. */
   name: string
   readonly help: string
-  readonly type: 'gauge' | 'counter' | 'summary'
+  readonly type: 'gauge' | 'counter' | 'summary' | 'histogram'
   readonly aggregator: 'sum' | 'max'
   readonly #source: ScrapeSnapshot
   readonly #measured: string
 
-  constructor({ name, help, isCounter, isSummary }: Metric, source: ScrapeSnapshot) {
+  constructor({ name, help, isCounter, isSummary, isHistogram }: Metric, source: ScrapeSnapshot) {
     this.name = name
     this.#measured = name
     this.help = help
-    this.type = isCounter ? 'counter' : isSummary ? 'summary' : 'gauge'
+    this.type = isCounter ? 'counter' : isSummary ? 'summary' : isHistogram ? 'histogram' : 'gauge'
     this.aggregator = NOT_SUMMED.test(name) ? 'max' : 'sum'
     this.#source = source
   }
 
   async get(): Promise<object> {
     const { name, help, type, aggregator } = this
-    const values = (await this.#source.of(this.#measured)).map(({ value, labels }) => ({ value, labels }))
+    const values = (await this.#source.of(this.#measured)).map(({ value, labels, suffix }) => ({
+      value,
+      labels,
+      ...(suffix && { metricName: name + suffix }),
+    }))
     return { name, help, type, values, aggregator }
   }
 

@@ -1,9 +1,10 @@
 // The corners of hooks, bulk retries and replacement. packages/cluster/test/queue/failed-jobs.test.ts has their usual course on each kind of log.
 
+import { createHash } from 'node:crypto'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JobInfo, NonRetryableError, withTestKit } from '#actors/index.js'
 import { ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
-import { groupOf } from '#actors/log/queue/service/error-groups.js'
+import { FailureGroups, groupOf, isSelected } from '#actors/log/queue/service/error-groups.js'
 import { CONFIRM_MS, DELIVERIES_MAX } from '#actors/log/queue/service/job-notices.js'
 import { expectRefusal, openInlineLog, openLog, temporaryDirectory, untilPasses } from '../log/fixture.js'
 import { grantsOf, never, ServiceWorld } from './service-world.js'
@@ -115,6 +116,45 @@ test.each([
   ['Error: no user 503', 'Error: no user …'],
   ['Error: status 4041, id 0b9e-77aa', 'Error: status …, id …'],
 ])('errors are grouped without their particulars: %s', (error, group) => expect(groupOf(error)).toBe(group))
+
+function grouped(errors: string[]) {
+  const collected = new FailureGroups()
+  for (const error of errors) collected.add({ group: groupOf(error), count: 1, firstMs: 0, lastMs: 0, error, id: null })
+  const { groups, others } = collected.finish()
+  for (const group of groups)
+    expect(
+      errors.filter((error) => isSelected([error, null], { group: group.group, except: group.except })).length,
+      group.group,
+    ).toBe(group.count)
+  return [...groups.map(({ group, count }) => [group, count]), ...(others > 0 ? [['others', others]] : [])]
+}
+
+const idOf = (n: number, length: number, isLowerCase = false): string => {
+  const id = createHash('sha256').update(String(n)).digest('base64').replace(/\W/g, '').slice(0, length)
+  return isLowerCase ? id.toLowerCase() : id
+}
+
+test.each<[number, (n: number) => string, string]>([
+  [1000, (n) => `HTTP 503 for request req_${idOf(n, 12)}`, 'HTTP 503 for request …'],
+  [
+    1000,
+    (n) => `request ${idOf(n, 6, true)} ${n} timed out (id="${idOf(-n, 8, true)}")`,
+    'request … timed out (id="…")',
+  ],
+  [1000, (n) => `no file ${n} /tmp/${idOf(n, 6, true)}/in.mov here`, 'no file … here'],
+  [40_000, (n) => `the request ${idOf(n, 7, true)} has failed`, 'the request … has failed'],
+])('%i errors are one group, although some of their ids have no digit', (length, errorOf, pattern) =>
+  expect(grouped(Array.from({ length }, (_, n) => `Error: ${errorOf(n)}`))).toEqual([[`Error: ${pattern}`, length]]),
+)
+
+test('a frequent word, a code, a status and a bare message are causes of their own, and a group selects none of them', () => {
+  const errors = Array.from({ length: 100 }, (_, n) => `Error: the upstream answered x${n}`)
+  const rare = ['abcdefgh', 'ECONNRESET', 'NO_QUORUM', '503', 'nothing at all']
+  errors.push(...[...rare, 'undefined', 'undefined'].map((word) => `Error: the upstream answered ${word}`))
+  expect(grouped([...errors, 'Error: 1', 'Error: 2', 'Error: timeout']).map(([, count]) => count)).toEqual([
+    101, 2, 2, 1, 1, 1, 1, 1,
+  ])
+})
 
 describe('the service', () => {
   const IDLE = { running: [], ending: [], knowsSuspects: false, takesSuspect: false, knowsBlocks: true }

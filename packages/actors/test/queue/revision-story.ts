@@ -226,7 +226,7 @@ export class RevisionStory {
       worker,
     )
     if (worker.runs.get(job) === run) worker.runs.delete(job)
-    if (own?.length) await this.#callHook(worker, text, own[0])
+    if (own?.length) await this.#callHook(worker, text, [own[0][0], own[0][1]])
   }
 
   async #callHook(worker: Worker, text: string, notice: Notice): Promise<void> {

@@ -1,7 +1,7 @@
 // Scripted stories of replacements, schedules, hooks and bulk retries, for what `RevisionStory` reaches rarely or cannot check.
 
 import { describe, expect, test } from 'vitest'
-import { type Notice, ON_FAILED, type Outcome, type SentJob } from '#actors/log/common/queue.js'
+import { type Notice, ON_FAILED, type Outcome, type OwnNotice, type SentJob } from '#actors/log/common/queue.js'
 import { CONFIRM_MS } from '#actors/log/queue/service/job-notices.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { Added } from './memory-log.js'
@@ -52,6 +52,8 @@ describe.for(['retry', 'retryAll'] as const)('%s of a job that onFailed has yet 
     expect(await world.get('job 0')).toMatchObject({ state: 'waiting' })
   })
 })
+
+const noticesOf = (own: OwnNotice[] | null): Notice[] => own!.map(([job, finishedMs]) => [job, finishedMs])
 
 test('the jobs that an outcome pushes beyond keepMax expire in its entry', async () => {
   const world = new Script()
@@ -137,7 +139,7 @@ test('a worker gets no more calls of its hook at once than its parallel allows, 
     const reply = (await world.clock.run(world.poll({ parallel, hooks })))!
     const outcomes = grantsOf(reply).map(([job]): Outcome => [job, world.sequence, 'failed', 0, ERROR])
     expect([outcomes.length, reply.notices]).toEqual([parallel, undefined])
-    held.push(...(await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks }))!)
+    held.push(...noticesOf(await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks })))
   }
   const rounds: number[] = []
   for (let left = 500; left > 0; left -= rounds.at(-1)!) {
@@ -194,7 +196,7 @@ describe('a hook that is being called is not called again', () => {
     await world.take({ hooks })
     world.beat()
     const outcomes: Outcome[] = [[job, world.sequence, 'failed', 0, ERROR]]
-    const heard = (await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks }))!
+    const heard = noticesOf(await world.ask({ op: 'report', worker: 1, outcomes, progress: [], hooks }))
     expect(heard).toHaveLength(1)
     const delivered: number[] = []
     const listen = async (): Promise<void> => {

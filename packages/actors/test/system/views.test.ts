@@ -96,6 +96,33 @@ describe('the metrics of an actor system', () => {
     expect(Number(/^walrus_queue_waiting_seconds\{queue="mails"\} (.+)$/m.exec(text)![1])).toBeGreaterThanOrEqual(60)
   })
 
+  test('include the attempts of jobs, as counters and histograms', async () => {
+    const walrus = await openLog()
+    const queue = await walrus.queue('mails')
+    queue.work(() => 1)
+    await queue.result((await queue.add(1)).id)
+    const registry = new Registry()
+    actorMetrics(walrus, { registry })
+    const own = await registry.getMetricsAsJSON()
+    for (const text of [await registry.metrics(), await AggregatorRegistry.aggregate([own, own]).metrics()]) {
+      expect(text).toContain('walrus_queue_attempts_total{queue="mails",outcome="done"} 1\n')
+      expect(text).toContain('walrus_queue_attempts_total{queue="mails",outcome="failed"} 0\n')
+      expect(text).toContain('# TYPE walrus_queue_attempt_run_seconds histogram')
+      expect(text).toContain('walrus_queue_attempt_run_seconds_bucket{queue="mails",le="+Inf"} 1\n')
+      expect(text).toContain('walrus_queue_attempt_wait_seconds_count{queue="mails"} 1\n')
+    }
+    const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
+    const reader = new PeriodicExportingMetricReader({ exporter, exportIntervalMillis: 2 ** 30 })
+    const provider = new MeterProvider({ readers: [reader] })
+    observeActors(walrus, provider.getMeter('test'))
+    await provider.shutdown()
+    const metrics = exporter.getMetrics().flatMap(({ scopeMetrics }) => scopeMetrics.flatMap(({ metrics }) => metrics))
+    const pointsOf = (part: string) =>
+      metrics.find(({ descriptor }) => descriptor.name === `walrus.queue.attempt.run.seconds.${part}`)!.dataPoints
+    expect(pointsOf('count')).toMatchObject([{ value: 1, attributes: { queue: 'mails' } }])
+    expect(pointsOf('bucket').at(-1)).toMatchObject({ value: 1, attributes: { le: '+Inf' } })
+  })
+
   test("are added up by AggregatorRegistry only if they describe a process's own actors", async () => {
     const walrus = await openLog()
     const queue = await walrus.queue('mails')

@@ -3,7 +3,11 @@
 import { actorMetrics } from '@walrus-log/actors'
 import { BUFFER_METRICS } from '@walrus-log/actors/internal/log/common/buffer-metrics.js'
 import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
-import { measureQueues, QUEUE_METRICS } from '@walrus-log/actors/internal/log/common/queue-stats.js'
+import {
+  type HistogramSuffix,
+  measureQueues,
+  QUEUE_METRICS,
+} from '@walrus-log/actors/internal/log/common/queue-stats.js'
 import { measureDisk } from '@walrus-log/core'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'
@@ -22,15 +26,15 @@ import type { Tier } from './tier/tier.js'
 interface Value {
   value: number
   labels: Record<string, string | number>
-  /** Appended to the metric's name, for a summary's totals. */
-  suffix?: '_sum' | '_count'
+  /** Appended to the metric's name, in a summary or histogram. */
+  suffix?: HistogramSuffix
 }
 
 /** The same shape as a prom-client metric's `get()` result. */
 export interface NodeMetric {
   name: string
   help: string
-  type: 'gauge' | 'counter' | 'summary'
+  type: 'gauge' | 'counter' | 'summary' | 'histogram'
   values: Value[]
 }
 
@@ -224,7 +228,7 @@ async function ofQueues({ node, catalog, dispatcher, machine }: MetricSources): 
     async (request) => dispatcher.parts.methods.queue!(request),
     () => machine.dateMs(),
   )
-  return QUEUE_METRICS.map(({ name, help, of }) => metric(name, help, queues.flatMap(of)))
+  return QUEUE_METRICS.map(({ name, help, type, of }) => ({ name, help, type, values: queues.flatMap(of) }))
 }
 
 async function ofTransactions({ groups }: MetricSources): Promise<NodeMetric[]> {

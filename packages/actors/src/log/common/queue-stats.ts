@@ -2,8 +2,15 @@
 
 import { systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import { withinDeadline } from '../../runtime/deadline.js'
-import { JOBS_MAX, type QueueRequest, type SentStatus } from './queue.js'
-import type { QueueStats } from './stats.js'
+import {
+  ATTEMPT_BUCKETS_MS,
+  ATTEMPT_OUTCOMES,
+  type AttemptTotals,
+  JOBS_MAX,
+  type QueueRequest,
+  type SentStatus,
+} from './queue.js'
+import type { AttemptStats, DurationHistogram, QueueStats } from './stats.js'
 
 /** A queue that replays its log, or has no leader, must not delay the other metrics for longer. */
 const ANSWER_MS = 2000
@@ -13,23 +20,46 @@ type Measurable = Pick<TopicConfig, 'name' | 'createdMs' | 'owner'>
 /** The queues that this client may not read. Asking at every scrape would set off the cluster's alert for refusals. */
 const forbidden = new WeakSet<Measurable>()
 
+export const HISTOGRAM_SUFFIXES = ['_bucket', '_sum', '_count'] as const
+export type HistogramSuffix = (typeof HISTOGRAM_SUFFIXES)[number]
+
 interface QueueMetric {
   name: string
   help: string
-  of(stats: QueueStats): { value: number; labels: Record<string, string> }[]
+  type: 'gauge' | 'counter' | 'histogram'
+  of(stats: QueueStats): { value: number; labels: Record<string, string>; suffix?: HistogramSuffix }[]
 }
 
 const gauge = (name: string, help: string, field: 'waitingSeconds' | 'workers' | 'isPaused'): QueueMetric => ({
   name,
   help,
+  type: 'gauge',
   of: (stats) => [{ value: Number(stats[field]), labels: { queue: stats.queue } }],
 })
 
-/** The gauges that both applications and nodes report. */
+const histogram = (name: string, help: string, field: 'waited' | 'ran'): QueueMetric => ({
+  name,
+  help,
+  type: 'histogram',
+  of({ queue, attempts }) {
+    if (attempts === undefined) return []
+    const { count, sumSeconds, buckets } = attempts[field]
+    const bucket = (le: string, value: number) => ({ value, labels: { queue, le }, suffix: '_bucket' }) as const
+    return [
+      ...buckets.map(({ seconds, count }) => bucket(String(seconds), count)),
+      bucket('+Inf', count),
+      { value: sumSeconds, labels: { queue }, suffix: '_sum' },
+      { value: count, labels: { queue }, suffix: '_count' },
+    ]
+  },
+})
+
+/** The metrics that both applications and nodes report. */
 export const QUEUE_METRICS: readonly QueueMetric[] = [
   {
     name: 'walrus_queue_jobs',
     help: 'Jobs, by queue and state',
+    type: 'gauge',
     of: ({ queue, counts }) => Object.entries(counts).map(([state, value]) => ({ value, labels: { queue, state } })),
   },
   gauge('walrus_queue_waiting_seconds', 'Age of the oldest waiting job', 'waitingSeconds'),
@@ -38,11 +68,43 @@ export const QUEUE_METRICS: readonly QueueMetric[] = [
   {
     name: 'walrus_queue_index_ratio',
     help: 'Jobs as a share of the limit at which adds are refused',
+    type: 'gauge',
     of: ({ queue, counts }) => [
       { value: Object.values(counts).reduce((sum, count) => sum + count) / JOBS_MAX, labels: { queue } },
     ],
   },
+  {
+    name: 'walrus_queue_attempts_total',
+    help: 'Attempts that have ended, by queue and outcome',
+    type: 'counter',
+    of: ({ queue, attempts }) =>
+      Object.entries(attempts?.outcomes ?? {}).map(([outcome, value]) => ({ value, labels: { queue, outcome } })),
+  },
+  {
+    name: 'walrus_queue_repeated_crashes_total',
+    help: 'Crashes of jobs whose previous start had crashed too',
+    type: 'counter',
+    of: ({ queue, attempts }) => (attempts ? [{ value: attempts.repeatedCrashes, labels: { queue } }] : []),
+  },
+  histogram('walrus_queue_attempt_wait_seconds', 'Seconds that jobs were ready before an attempt', 'waited'),
+  histogram('walrus_queue_attempt_run_seconds', 'Seconds that attempts ran', 'ran'),
 ]
+
+function histogramOf([sumMs = 0, ...counts]: number[]): DurationHistogram {
+  const upTo = (end: number): number => counts.slice(0, end).reduce((sum, count) => sum + count, 0)
+  const buckets = ATTEMPT_BUCKETS_MS.map((ms, index) => ({ seconds: ms / 1000, count: upTo(index + 1) }))
+  return { count: upTo(counts.length), sumSeconds: sumMs / 1000, buckets }
+}
+
+function attemptStatsOf([counts, waited, ran, repeatedCrashes]: AttemptTotals): AttemptStats {
+  const outcomes = Object.fromEntries(ATTEMPT_OUTCOMES.map((outcome, index) => [outcome, counts[index] ?? 0]))
+  return {
+    outcomes: outcomes as AttemptStats['outcomes'],
+    repeatedCrashes,
+    waited: histogramOf(waited),
+    ran: histogramOf(ran),
+  }
+}
 
 /** `ownMs` is this process's time, which counts only if the service does not report its own. */
 export function queueStatsOf(queue: string, status: SentStatus, ownMs: number): QueueStats {
@@ -55,6 +117,7 @@ export function queueStatsOf(queue: string, status: SentStatus, ownMs: number): 
     isPaused: status.isPaused,
     isFull: status.isFull,
     workers: status.workers.length,
+    ...(status.attempts && { attempts: attemptStatsOf(status.attempts) }),
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { PoolUsage } from '@walrus-log/core'
 import type { BufferStats } from './buffer.js'
-import type { JobState } from './queue.js'
+import type { AttemptOutcome, JobState } from './queue.js'
 
 /** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'
@@ -96,6 +96,35 @@ export interface QueueStats {
   isFull: boolean
   /** The number of workers, in all processes. */
   workers: number
+  /** The attempts that have ended, in all processes. Omitted while the queue's service runs 0.8.0 or earlier. */
+  attempts?: AttemptStats | undefined
+}
+
+/** Counts of a queue's attempts. They are stored with the jobs, so they last through restarts and takeovers. */
+export interface AttemptStats {
+  /** How many have ended in each way. */
+  outcomes: Record<AttemptOutcome, number>
+  /** The crashes of jobs whose previous start had ended in a crash too. */
+  repeatedCrashes: number
+  /** How long their jobs had been ready to start. Released attempts are left out. */
+  waited: DurationHistogram
+  /** How long they ran. Released attempts are left out. */
+  ran: DurationHistogram
+}
+
+/** A histogram of durations. */
+export interface DurationHistogram {
+  /** The number of durations. */
+  count: number
+  /** Their sum. */
+  sumSeconds: number
+  /** By rising bound: how many durations were at most that long. */
+  buckets: {
+    /** The bound. */
+    seconds: number
+    /** The durations up to it, including those of the earlier buckets. */
+    count: number
+  }[]
 }
 
 /** The lag of a consumer group in one topic. */

@@ -12,6 +12,11 @@ test('only the leader of a queue reports it, even if no client has asked for it'
     expect(valuesOf('walrus_queue_jobs').filter(({ value }) => value > 0)).toEqual([
       { labels: { queue: QUEUE, state: 'waiting' }, value: 1 },
     ])
+    expect(valuesOf('walrus_queue_attempt_run_seconds')).toContainEqual({
+      labels: { queue: QUEUE },
+      suffix: '_count',
+      value: 0,
+    })
     expect(valuesOf('walrus_queue_waiting_seconds')).toEqual([
       { labels: { queue: QUEUE }, value: expect.closeTo(5, -1) },
     ])

@@ -1,4 +1,4 @@
-import { HOOK_MS_MAX, type Notice } from '../../common/queue.js'
+import { HOOK_MS_MAX, type Notice, type OwnNotice } from '../../common/queue.js'
 import { FAILED, NOTICE_BITS, TIME_MS } from './job-table.js'
 import { HOOKED, hookOf, type QueueState } from './queue-state.js'
 
@@ -119,9 +119,13 @@ export class JobNotices {
   }
 
   /** The notice that `onOutcome` has left with the worker, so that a repeated report gets the same answer. */
-  ownNotice(job: number, worker: number, sequence: number): Notice | undefined {
+  ownNotice(job: number, worker: number, sequence: number): OwnNotice | undefined {
     const hold = this.#holds.get(job)
-    return hold?.worker === worker && hold.sequence === sequence ? [job, hold.finishedMs] : undefined
+    if (hold?.worker !== worker || hold.sequence !== sequence) return undefined
+    const { table } = this.#store.state
+    const slot = table.slotOf(job)
+    const durationMs = slot < 0 ? undefined : table.durationMsOf(slot)
+    return durationMs === undefined ? [job, hold.finishedMs] : [job, hold.finishedMs, durationMs]
   }
 
   /** Gives notices to a worker's take, and returns the numbers of their jobs. */

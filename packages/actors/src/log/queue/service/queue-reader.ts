@@ -146,5 +146,16 @@ async function statusOf({ table, head, next, isFull }: QueueReplay, views: Queue
   for (const { worker } of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
   const workers = [...running].map(([id, jobs]) => ({ id, host: null, pid: null, parallel: jobs, running: jobs }))
   const oldestRunning = await views.oldestRunning()
-  return { counts, isPaused: settings.isPaused, seen: next, settings, isFull, waitingSinceMs, oldestRunning, workers }
+  const { attempts } = head
+  return {
+    counts,
+    isPaused: settings.isPaused,
+    seen: next,
+    settings,
+    isFull,
+    waitingSinceMs,
+    oldestRunning,
+    workers,
+    attempts,
+  }
 }
