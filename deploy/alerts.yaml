@@ -57,6 +57,34 @@ groups:
         expr: max by (job, queue) (walrus_queue_waiting_seconds) > 600 unless max by (job, queue) (walrus_queue_paused) == 1
         annotations:
           summary: "A job of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
+      - alert: WalrusQueueWithoutWorker
+        expr: >
+          max by (job, queue) (walrus_queue_jobs{state="waiting"}) > 0
+          and max by (job, queue) (walrus_queue_workers) == 0
+          unless max by (job, queue) (walrus_queue_paused) == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.queue }} has had waiting jobs but no worker for five minutes. Start the process that calls work."
+      # Take each instance's increase before the maximum. The maximum of a counter falls when an instance goes, which would look like a reset.
+      # A few failed attempts of a quiet queue are left alone, unless a job has failed for good.
+      - alert: WalrusJobsFailing
+        expr: >
+          max by (job, queue) (
+            sum without (outcome) (increase(walrus_queue_attempts_total{outcome=~"failed|retried"}[15m]))
+            / sum without (outcome) (increase(walrus_queue_attempts_total{outcome=~"done|failed|retried"}[15m]))
+          ) > 0.2
+          and (
+            max by (job, queue) (increase(walrus_queue_attempts_total{outcome="failed"}[15m])) > 0
+            or max by (job, queue) (increase(walrus_queue_attempts_total{outcome="retried"}[15m])) >= 10
+          )
+        for: 5m
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the attempts of {{ $labels.queue }} have failed in the last 15 minutes. See 'Jobs wait or fail' in docs/operating/runbook.md."
+      # One killed process is no fault of its jobs, so this counts only those that have crashed twice in a row.
+      - alert: WalrusJobsCrashing
+        expr: max by (job, queue) (increase(walrus_queue_repeated_crashes_total[30m])) > 0
+        annotations:
+          summary: "Workers keep dying while they run the same jobs of {{ $labels.queue }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
       - alert: WalrusQueueNearlyFull
         expr: max by (job, queue) (walrus_queue_index_ratio) > 0.75
         annotations:
