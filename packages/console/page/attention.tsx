@@ -42,7 +42,7 @@ export function concernsOf(overview: Overview, cluster: Live['cluster']['value']
       link: href('process'),
     })
   }
-  // A blocked process is found in each of its groups.
+  // A blocked process is found in each of its groups and queues.
   const isFirst = ({ title }: Concern, at: number): boolean =>
     !title.endsWith(' is blocked') || concerns.findIndex((other) => other.title === title) === at
   return concerns.filter(isFirst).toSorted((one, other) => Number(one.tone !== 'bad') - Number(other.tone !== 'bad'))
@@ -155,6 +155,15 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
     yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
   else if (waitingSeconds > LATE_SECONDS)
     yield { ...common, title: `${topic} is ${duration(waitingSeconds)} behind`, detail }
+  for (const worker of workers ?? [])
+    if (worker.blockedSeconds !== undefined)
+      yield {
+        ...common,
+        tone: 'bad',
+        icon: 'alert',
+        title: `A thread of ${ownerName({ member: { host: worker.host ?? undefined, pid: worker.pid ?? undefined } })} is blocked`,
+        detail: `Its worker of ${topic} has not answered for ${duration(worker.blockedSeconds)}. Restart the process if it stays blocked.`,
+      }
   if (oldest?.isOverlong) {
     const { id, seconds = 0 } = oldest
     const usual = usualSeconds === undefined ? '' : ` Recent jobs took up to ${preciseDuration(usualSeconds)}.`

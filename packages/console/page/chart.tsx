@@ -1,4 +1,4 @@
-// A chart of one metric over the last few minutes, recorded while the page is open.
+// Charts over time.
 
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
@@ -8,7 +8,105 @@ import { type TopicSummary, useLive } from './live.js'
 import { Card } from './parts.js'
 
 const HEIGHT = 150
+/** The distances between the ticks of an axis of whole numbers. */
+const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((power) => [1, 2, 5].map((step) => step * 10 ** power))
 
+export interface Series {
+  label: string
+  /** The name of a colour in the style sheet. */
+  tone: string
+}
+
+/** The times in seconds, and each series' values. */
+export type PlotData = [seconds: number[], ...values: (number | null)[][]]
+
+interface PlotProps {
+  title: string
+  series: Series[]
+  data: PlotData
+  format(value: number): string
+  /** In seconds. Default: that of the data, and at least a minute. */
+  range?: [number, number]
+  /** The time before this is shaded. */
+  knownFrom?: number
+  /** The vertical axis reaches at least this. Default: 1. */
+  mostMin?: number
+  isWhole?: boolean
+  /** Default: lines. */
+  isBars?: boolean
+}
+
+/** Only `data`, `range` and `knownFrom` may change. */
+export function Plot(props: PlotProps): JSX.Element {
+  const { title, series, data, format, mostMin = 1, isWhole, isBars } = props
+  const element = useRef<HTMLDivElement>(null)
+  const plot = useRef<UPlot | undefined>(undefined)
+  const latest = useRef(props)
+  latest.current = props
+  useEffect(() => {
+    const container = element.current!
+    // A canvas cannot use CSS variables, so each colour is resolved on every draw, in case the theme changes.
+    const colour = (name: string) => (): string => {
+      container.style.color = `var(--${name})`
+      return getComputedStyle(container).color
+    }
+    const axis = {
+      stroke: colour('faint'),
+      grid: { stroke: colour('line'), width: 1 },
+      ticks: { show: false },
+      font: '11px system-ui',
+    }
+    const clock = (_plot: UPlot, seconds: number[]): string[] =>
+      seconds.map((at) => timeText(at * 1000).slice(11, isBars ? 16 : 19))
+    const shadeUnknown = (drawn: UPlot): void => {
+      const { left, top, width, height } = drawn.bbox
+      const known = drawn.valToPos(latest.current.knownFrom ?? 0, 'x', true) - left
+      drawn.ctx.fillStyle = colour('shade')()
+      if (known > 0) drawn.ctx.fillRect(left, top, Math.min(known, width), height)
+    }
+    const options: UPlot.Options = {
+      ...{ width: container.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
+      ...(zone.isUtc && { tzDate: (seconds: number) => UPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') }),
+      scales: {
+        x: { range: (_plot, least, most) => latest.current.range ?? [Math.min(least, most - 60), most] },
+        y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, mostMin)] },
+      },
+      axes: [
+        { ...axis, space: isBars ? 70 : 100, size: 28, values: clock },
+        { ...axis, size: 56, values: (_plot, values) => values.map(format), ...(isWhole && { incrs: WHOLE_STEPS }) },
+      ],
+      series: [
+        {},
+        ...series.map(({ tone }) => ({
+          points: { show: false },
+          ...(isBars
+            ? { fill: colour(tone), width: 0, paths: UPlot.paths.bars!({ size: [0.8] }) }
+            : { stroke: colour(tone), fill: colour(`${tone}-soft`), width: 2 }),
+        })),
+      ],
+      hooks: { drawClear: [shadeUnknown] },
+    }
+    const made = new UPlot(options, latest.current.data, container)
+    plot.current = made
+    const observer = new ResizeObserver(() => made.setSize({ width: container.clientWidth, height: HEIGHT }))
+    observer.observe(container)
+    return () => {
+      observer.disconnect()
+      made.destroy()
+    }
+  }, [zone.isUtc])
+  // Also at each other render, in which the theme may have changed.
+  useEffect(() => plot.current!.setData(data))
+  return (
+    <div class="chart" role="img" aria-label={`Chart: ${title}`}>
+      <div ref={element} />
+    </div>
+  )
+}
+
+const ONE_LINE: Series[] = [{ label: '', tone: 'accent' }]
+
+/** One metric over the last few minutes, recorded while the page is open. */
 export function Chart({
   title,
   topic,
@@ -19,52 +117,13 @@ export function Chart({
   read(summary: TopicSummary): number | undefined
 }): JSX.Element {
   const { history } = useLive()
-  const element = useRef<HTMLDivElement>(null)
-  const plot = useRef<UPlot | undefined>(undefined)
-  useEffect(() => {
-    const container = element.current!
-    // A canvas cannot use CSS variables, so each colour is resolved on every draw, in case the theme changes.
-    const colour = (name: string) => (): string => {
-      container.style.color = `var(${name})`
-      return getComputedStyle(container).color
-    }
-    const axis = {
-      stroke: colour('--faint'),
-      grid: { stroke: colour('--line'), width: 1 },
-      ticks: { show: false },
-      font: '11px system-ui',
-    }
-    const clock = (_plot: UPlot, seconds: number[]): string[] => seconds.map((at) => timeText(at * 1000).slice(11, 19))
-    const options: UPlot.Options = {
-      ...{ width: container.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
-      scales: {
-        x: { range: (_plot, least, most) => [Math.min(least, most - 60), most] },
-        y: { range: (_plot, _least, most) => [0, Math.max(most * 1.15, 1)] },
-      },
-      axes: [
-        { ...axis, space: 100, size: 28, values: clock },
-        { ...axis, size: 48, values: (_plot, values) => values.map(compact) },
-      ],
-      series: [{}, { stroke: colour('--accent'), fill: colour('--accent-soft'), width: 2, points: { show: false } }],
-    }
-    const made = new UPlot(options, [[], []], container)
-    plot.current = made
-    const observer = new ResizeObserver(() => made.setSize({ width: container.clientWidth, height: HEIGHT }))
-    observer.observe(container)
-    return () => {
-      observer.disconnect()
-      made.destroy()
-    }
-  }, [zone.isUtc])
-  useEffect(() => {
-    const values = history.map(({ topics }) => (topics.has(topic) ? (read(topics.get(topic)!) ?? 0) : 0))
-    plot.current!.setData([history.map(({ seconds }) => seconds), values])
-  }, [history, topic, zone.isUtc])
+  const data: PlotData = [
+    history.map(({ seconds }) => seconds),
+    history.map(({ topics }) => (topics.has(topic) ? (read(topics.get(topic)!) ?? 0) : 0)),
+  ]
   return (
     <Card title={title} aside={`since this page was opened, ${zoneName()}`}>
-      <div class="chart" role="img" aria-label={`Chart: ${title}`}>
-        <div ref={element} />
-      </div>
+      <Plot title={title} series={ONE_LINE} data={data} format={compact} />
     </Card>
   )
 }

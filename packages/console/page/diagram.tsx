@@ -37,6 +37,12 @@ const outputsOf = ({ groups = [] }: TopicSummary): string[] =>
 const sourcesOf = ({ letters }: TopicSummary): string[] =>
   (letters?.groups ?? []).flatMap(({ topic, count }) => (count > 0 ? [topic] : []))
 
+/** Leaves out the queues that nothing in the diagram leads to or from. They have a table of their own. */
+export function topicsInFlow(topics: TopicSummary[]): TopicSummary[] {
+  const linked = new Set(topics.flatMap((topic) => [...outputsOf(topic), ...sourcesOf(topic)]))
+  return topics.filter(({ name, kind, groups = [] }) => kind !== 'queue' || groups.length > 0 || linked.has(name))
+}
+
 /** Every topic that needs attention, with the sources of its dead letters, and the most relevant of the others. */
 export function drawnTopics(topics: TopicSummary[]): TopicSummary[] {
   const troubled = topics.filter(needsAttention)

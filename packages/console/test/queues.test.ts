@@ -1,5 +1,6 @@
 // How the console shows and changes queues.
 
+import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { findKey, listenConsole, Walrus, WalrusError } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
@@ -21,15 +22,27 @@ async function openConsole(walrus: Walrus, options?: Parameters<typeof listenCon
 }
 
 /** Changes what every queue's service reports as its status. */
-function changeStatus(queue: object, change: (status: { nowMs: number }) => object): void {
+function changeStatus(
+  queue: object,
+  change: (status: { nowMs: number }, options: { recentMs?: number }) => object,
+): void {
   const prototype = Object.getPrototypeOf(queue)
   const { status } = prototype
-  const spy = vi.spyOn(prototype, 'status').mockImplementation(async function (this: object) {
-    const real = await status.call(this)
-    return { ...real, ...change(real) }
+  const spy = vi.spyOn(prototype, 'status').mockImplementation(async function (this: object, options: unknown) {
+    const real = await status.call(this, options)
+    return { ...real, ...change(real, options ?? {}) }
   })
   onTestFinished(() => spy.mockRestore())
 }
+
+/** Whether the first chart has a pixel in this colour of the present theme. */
+const paints = (page: Page, tone: string): Promise<boolean> =>
+  page.evaluate(`(() => {
+    const canvas = document.querySelector('.chart canvas')
+    const wanted = getComputedStyle(document.querySelector('.legend .${tone}')).backgroundColor
+    const { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
+    return data.some((_, at) => at % 4 === 0 && data[at + 3] === 255 && wanted === 'rgb(' + data.subarray(at, at + 3).join(', ') + ')')
+  })()`)
 
 /** Returns the name of a queue whose job `long` has saved this state, and is postponed. */
 async function startSaved(walrus: Walrus, state: unknown): Promise<string> {
@@ -80,6 +93,20 @@ test('a queue is described with its counts, limits, workers and oldest running j
   await expect
     .poll(async () => (await run('overview')).topics)
     .toMatchObject([{ name: 'reports', kind: 'queue', queue: { counts: ONE_EACH } }, { kind: 'dead letters' }])
+})
+
+test("a queue's history has the last hour or day, unless only the files are read", async () => {
+  const { walrus, dir } = await openLog()
+  const beganMs = Date.now()
+  await startOutage(walrus, 6)
+  const { run } = await openConsole(walrus)
+  const { sinceMs, nowMs, minutes } = await run('jobHistory', { queue: 'mails', spanMs: DAY_MS })
+  expect([sinceMs >= beganMs, sinceMs <= nowMs]).toEqual([true, true])
+  expect(minutes.reduce((sum: number, { failed }: { failed: number }) => sum + failed, 0)).toBe(6)
+  expect((await run('queue', { queue: 'mails' })).lastHour).toEqual({ done: 0, failed: 6 })
+  expect((await run('jobHistory', { queue: 'mails', spanMs: DAY_MS + 1 })).code).toBe('INVALID_ARGUMENT')
+  await using reader = await Walrus.open(dir, { readOnly: true })
+  expect(await (await call((await openConsole(reader)).url, 'jobHistory', { queue: 'mails' })).result).toBeNull()
 })
 
 test('a list has only so many whole values, and previews of the rest', async () => {
@@ -142,7 +169,7 @@ test('no operation creates a queue, and a read-only console changes none', async
   const queue = await walrus.queue('q')
   await queue.add(1, { id: 'a' })
   const [writable, readOnly] = [await openConsole(walrus), await openConsole(walrus, { readOnly: true })]
-  const looks = { queue: {}, jobs: { state: 'done' }, job: { id: 'a' }, failures: {} }
+  const looks = { queue: {}, jobs: { state: 'done' }, job: { id: 'a' }, failures: {}, jobHistory: {} }
   const changes = {
     cancelJob: { id: 'a' },
     retryJob: { id: 'a' },
@@ -391,6 +418,101 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect(await queue.counts()).toMatchObject({ waiting: 59, failed: 0 })
   })
 
+  test('an overview of only queues shows their jobs, with the troubled and the busiest first', async () => {
+    const { walrus } = await openLog()
+    for (let index = 0; index < 12; index++) await walrus.queue(`idle-${index}`)
+    const busy = await walrus.queue('videos')
+    busy.work(() => 1, { parallel: 10 })
+    await Promise.all((await busy.addAll(Array(20).fill({ input: 1 }))).map(({ id }) => busy.result(id)))
+    await startOutage(walrus, 6)
+    const page = await open((await openConsole(walrus)).url)
+    await shows(page, /Waiting jobs\s+0.*Done in the last hour\s+20\s+Failed jobs\s+6\s/s)
+    await shows(page.getByRole('region', { name: 'Queues' }), /10 of 14 queues.*mails.*videos.*idle-/s)
+    expect(await page.locator('main').textContent()).not.toMatch(/Appends|Records|Lag|Reminders|Flow/)
+    await visit(page, 'queues')
+    await shows(page, 'idle-11')
+    expect(await page.locator('tbody .badge.bad').allInnerTexts()).toEqual(['6'])
+    await page.getByRole('link', { name: '6', exact: true }).click()
+    await shows(page, 'By error')
+
+    await walrus.topic('orders')
+    await visit(page, '')
+    await shows(page, /Waiting jobs.*Records.*Flow\s+orders/s)
+    expect(await page.getByRole('region', { name: 'Flow' }).textContent()).not.toContain('idle-')
+  })
+
+  test("charts a queue's last hour and day in both themes, and says where the counts begin", async () => {
+    const { walrus } = await openLog()
+    const queue = await walrus.queue('mails')
+    const minute = (agoMs: number, nowMs: number, counts: object) => ({
+      ...{ startMs: nowMs - agoMs, done: 0, failed: 0, retried: 0, ranMs: 0, longestMs: 0 },
+      ...counts,
+    })
+    changeStatus(queue, ({ nowMs }, { recentMs = 0 }) => {
+      const night = minute(DAY_MS / 3, nowMs, { failed: 5000, retried: 70, ranMs: 5000, longestMs: 9000 })
+      const lately = minute(600_000, nowMs, { done: 40, ranMs: 8000, longestMs: 300 })
+      return { recent: { sinceMs: nowMs - DAY_MS / 2, minutes: recentMs === DAY_MS ? [night, lately] : [lately] } }
+    })
+    const page = await open(`${(await openConsole(walrus)).url}#/queue?topic=mails`)
+    const history = page.getByRole('region', { name: 'History' })
+    await shows(history, /40 done\s+0 retried\s+0 failed.*300 ms longest\s+200 ms mean\s*$/s)
+    await expect.poll(() => paints(page, 'bar-good')).toBe(true)
+    expect(await paints(page, 'bad')).toBe(false)
+    await button(page, 'Last day').click()
+    await shows(history, /40 done\s+70 retried\s+5,000 failed.*9 s longest.*The counts begin at \d{4}-/s)
+    for (const colorScheme of ['dark', 'light'] as const) {
+      await page.emulateMedia({ colorScheme })
+      await expect.poll(() => paints(page, 'bad'), { message: colorScheme }).toBe(true)
+    }
+  })
+
+  test('retries a group with the jobs whose ids have no digit', async () => {
+    const { walrus } = await openLog()
+    const queue = await walrus.queue<string>('mails')
+    const worker = queue.work((id) => Promise.reject(new Error(`no answer to ${id}`)), { onFailed() {} })
+    await queue.addAll(['req_a1', 'req_b2', 'req_c3', 'req_dd', 'anything', 'anything'].map((input) => ({ input })))
+    await expect.poll(() => queue.counts()).toMatchObject({ failed: 6 })
+    await worker.close()
+    const page = await open(`${(await openConsole(walrus)).url}#/queue?topic=mails&state=failed`)
+    await act(row(page, 'By error', 'no answer to …'), 'Retry these', '4 failed jobs', 'Retried 4 jobs.')
+    expect(await queue.list('failed')).toMatchObject([{ input: 'anything' }, { input: 'anything' }])
+  })
+
+  test('filters failed and delayed jobs by their error, and runs those now', async () => {
+    const { walrus } = await openLog()
+    const queue = await walrus.queue<string>('mails')
+    const worker = queue.work((input) => Promise.reject(new Error(input)), { onFailed() {} })
+    for (const retryMs of [[], [DAY_MS]])
+      await queue.addAll(['<i>down', '<i>down', 'bounced'].map((input) => ({ input, retryMs })))
+    await expect.poll(() => queue.counts()).toMatchObject({ failed: 3, delayed: 3 })
+    await worker.close()
+    const page = await open(`${(await openConsole(walrus)).url}#/queue?topic=mails&state=failed`)
+    await page.getByLabel('Filter by error').fill('<i>do')
+    await button(page, 'Filter').click()
+    await shows(page, /Only the jobs whose error contains <i>do are listed.*Failed jobs.*<i>down/s)
+    expect([await page.getByText('bounced').count(), await button(page, 'Clear').count()]).toEqual([0, 0])
+    await act(page, 'Retry these', 'whose error contains <i>do', 'Retried 2 jobs.')
+    await shows(page, 'No job with this error is failed.')
+    await page.getByRole('link', { name: 'delayed', exact: true }).click()
+    await act(page, 'Retry now', 'whose error contains <i>do', 'Made 2 jobs due.')
+    await page.getByRole('link', { name: 'Show all errors' }).click()
+    await act(row(page, 'Delayed jobs', 'bounced'), 'Run now', 'will be due now', 'The job is due now.')
+    expect(await queue.counts()).toMatchObject({ waiting: 5, delayed: 0, failed: 1 })
+  })
+
+  test('shows a blocked worker on the overview, in the list and in its queue', async () => {
+    const { walrus } = await openLog()
+    const worker = { id: 1, host: 'web-1', pid: 7, parallel: 1, running: 0 }
+    changeStatus(await walrus.queue('mails'), () => ({ workers: [{ ...worker, blockedMs: 42_000 }, worker] }))
+    const page = await open((await openConsole(walrus)).url)
+    await shows(
+      page,
+      /A thread of process 7 on web-1 is blocked\s+Its worker of mails has not answered for 42 s.*1 of 2 blocked/s,
+    )
+    await visit(page, 'queue?topic=mails')
+    await shows(page.getByRole('region', { name: 'Workers' }), /blocked for 42 s.*idle/s)
+  })
+
   test('names an overlong job, offers no action if it is read-only, and retries single jobs if the service cannot group them', async () => {
     const { walrus } = await openLog()
     const queue = await startQueue(walrus)
@@ -419,10 +541,11 @@ describe.skipIf(!hasChromium)('the page', () => {
     await startQueue(walrus)
     const page = await open((await openConsole(walrus)).url)
     for (const [view, text] of [
-      ['', /1 failed job.*1 running/s],
+      ['', /1 failed job.*Running jobs\s+1/s],
       ['queues', /^Queues.*reports/s],
       ['queue?topic=reports&state=failed', /no <b>paper.*Limits/s],
       ['queue?topic=reports&state=failed&tenant=acme&after=9-8', /Retry these.*Page 3/s],
+      ['queue?topic=reports&state=failed&error=paper', /Durations.*whose error contains.*Retry these/s],
       ['job?topic=reports&id=failed', /acme.*Stack/s],
       ['find?key=failed', /Complete\..*Job\s+in/s],
     ] as const) {

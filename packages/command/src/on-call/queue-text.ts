@@ -34,6 +34,7 @@ export function queuesLines(queues: readonly QueueDescription[], stdout: Output)
       .filter(({ isDiskFull }) => isDiskFull)
       .map(({ queue }) => `The disk of ${queue} is full, so adds are refused`),
     ...queues.flatMap(overlongLines),
+    ...queues.flatMap(blockedLines),
     ...(queues.some(({ workers }) => workers === undefined)
       ? ['Workers are not stored in the files; an application with listenConsole or a shared log reports them']
       : []),
@@ -48,6 +49,13 @@ function overlongLines({ queue, oldestRunning: oldest, usualSeconds }: QueueDesc
   const usual = usualSeconds === undefined ? '' : `; recent jobs took up to ${durationText(usualSeconds * 1000)}`
   return [printable(`Job ${oldest.id ?? '(damaged)'} of ${queue} has run for ${timeLeft(oldest.seconds!)}${usual}`)]
 }
+
+const blockedLines = ({ queue, workers = [] }: QueueDescription): string[] =>
+  workers.flatMap((worker) =>
+    worker.blockedSeconds === undefined
+      ? []
+      : `The worker of ${queue} in ${processText(worker)} has been blocked for ${timeLeft(worker.blockedSeconds)}`,
+  )
 
 const processText = ({ host, pid }: { host: string | null; pid: number | null }): string =>
   host === null ? 'an unknown process' : printable(`process ${pid} on ${host}`)

@@ -82,10 +82,10 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   const listed = [QUEUE, new Argument('<state>').choices(STATES)]
   add('jobs', "list a queue's jobs in one state", listed, async (options, queue, state) => {
     const { limit, tenant, error, group, after, full, json } = options
-    const pattern = group === undefined ? undefined : (await groupNamed(queue, options, opening))?.pattern
+    const { pattern, except } = (group === undefined ? undefined : await groupNamed(queue, options, opening)) ?? {}
     if (group !== undefined && pattern === undefined) return failed({ queue, group }, noMatch(queue, options))
     const lengthMax = full || json ? UNLIMITED_LENGTH : undefined
-    const input = { queue, state, limit, tenant, error, pattern, after, lengthMax } as InputOf<'jobPage'>
+    const input = { queue, state, limit, tenant, error, pattern, except, after, lengthMax } as InputOf<'jobPage'>
     const { count: all, jobs, next } = await perform('jobPage', input, options, opening)
     const listed = all === undefined ? `${state[0].toUpperCase()}${state.slice(1)} jobs` : counted(all, `${state} job`)
     const more = `Only ${count(jobs.length)} are shown; raise --limit, or get the next page with --after ${next}`
@@ -232,10 +232,10 @@ async function groupNamed(
   queue: string,
   options: Options,
   opening: OpenLogOptions,
-): Promise<{ pattern: string; end: number; countedAt: number } | undefined> {
+): Promise<{ pattern: string; except: string[] | undefined; end: number; countedAt: number } | undefined> {
   const { groups, end, countedAt } = await perform('failures', { queue, tenant: options.tenant }, options, opening)
   const named = groups.find(({ key }) => key === options.group)
-  return named && { pattern: named.pattern, end, countedAt }
+  return named && { pattern: named.pattern, except: named.except, end, countedAt }
 }
 
 const chosenOf = ({ delayed }: Options): string => (delayed ? 'delayed job' : 'failed job')

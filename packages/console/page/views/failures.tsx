@@ -51,6 +51,7 @@ async function planRetry(choice: Choice): Promise<Plan> {
   const chosen = groups.filter((group) => pattern === undefined || group.pattern === pattern)
   const jobs = pattern === undefined ? all : (chosen[0]?.count ?? 0)
   if (jobs === 0) return { effect: 'No such job is failed any more.' }
+  const except = pattern === undefined ? undefined : chosen[0].except
   const shown = chosen.slice(0, GROUPS_SHOWN)
   const others = shown.reduce((left, group) => left - group.count, jobs)
   return {
@@ -78,7 +79,8 @@ async function planRetry(choice: Choice): Promise<Plan> {
       </>
     ),
     // `end` and `countedAt` limit the action to the jobs in the preview.
-    run: async () => `Retried ${counted((await call('retryJobs', { ...choice, end, countedAt })).retried, 'job')}.`,
+    run: async () =>
+      `Retried ${counted((await call('retryJobs', { ...choice, except, end, countedAt })).retried, 'job')}.`,
   }
 }
 

@@ -2,13 +2,13 @@
 
 import type { JSX } from 'preact'
 import { Attention, concernsOf } from '../attention.js'
-import { Diagram, drawnTopics } from '../diagram.js'
+import { Diagram, drawnTopics, topicsInFlow } from '../diagram.js'
 import { compact, count, counted, duration, rate, size } from '../format.js'
 import { lettersOfGroup, type TopicSummary, upTo, useLive, VIEW_OF_KIND } from '../live.js'
-import { Await, Badge, Card, Field, Figures, Heading, Note, Table, Text } from '../parts.js'
+import { Await, Badge, Card, Field, type Figure, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
 import { outputLinks } from './group.js'
-import { STATES } from './queues.js'
+import { BusiestQueues, countCell, failedCell, nameCell, queueFigures, waitCell, workersCell } from './queue-summary.js'
 
 export function OverviewView({ all }: Params): JSX.Element {
   const live = useLive()
@@ -17,15 +17,25 @@ export function OverviewView({ all }: Params): JSX.Element {
       <Heading title="Overview" />
       <Await of={live}>
         {(overview) => {
-          const { topics, store } = overview
+          const { store } = overview
+          const queues = overview.topics.filter(({ kind }) => kind === 'queue')
+          const topics = overview.topics.filter(({ kind }) => kind !== 'queue')
+          const has = (wanted: TopicSummary['kind']): boolean => topics.some(({ kind }) => kind === wanted)
+          // A log that has only queues, and their dead letters, is described by its jobs.
+          const hasRecords =
+            queues.length === 0 || has('topic') || has('entities') || queues.some(({ groups }) => groups?.length)
           const sum = (of: (topic: TopicSummary) => number | undefined): number =>
             topics.reduce((all, topic) => all + (of(topic) ?? 0), 0)
           const pending = sum(({ letters }) => letters?.pending)
           const bound = upTo(topics.find(({ letters }) => letters?.isComplete === false)?.letters)
           // A zero is not known before every topic has been checked.
           const total = (value: number, format = compact): string =>
-            value === 0 && overview.covered < topics.length ? '…' : format(value)
-          const drawn = drawnTopics(topics)
+            value === 0 && overview.covered < overview.topics.length ? '…' : format(value)
+          const lag = overview.topics.flatMap(({ groups = [] }) => groups).reduce((all, group) => all + group.lag, 0)
+          const letters: Figure = ['Dead letters', bound + total(pending, count), pending > 0 && 'bad']
+          const storeLag: Figure | undefined = store && ["Store's lag", duration(store.lagSeconds)]
+          const flowing = topicsInFlow(overview.topics)
+          const drawn = drawnTopics(flowing)
           return (
             <>
               <Attention
@@ -33,37 +43,47 @@ export function OverviewView({ all }: Params): JSX.Element {
                 overview={overview}
                 showsAll={all !== undefined}
               />
-              <Figures
-                figures={[
-                  ['Appends', rate(live.history.length === 0 ? undefined : sum(({ rate }) => rate))],
-                  ['Records', total(sum(({ records }) => records))],
-                  [
-                    'Lag in records, at most',
-                    total(sum(({ groups }) => groups?.reduce((all, { lag }) => all + lag, 0))),
-                  ],
-                  ['Dead letters', bound + total(pending, count), pending > 0 && 'bad'],
-                  [
-                    'Reminders',
-                    total(
-                      sum(({ reminders }) => reminders?.pending),
-                      count,
-                    ),
-                  ],
-                  store && ["Store's lag", duration(store.lagSeconds)],
-                ]}
-              />
-              <Card
-                title="Flow"
-                aside={
-                  drawn.length < topics.length && (
-                    <a href={href('topics')}>
-                      {drawn.length} of {counted(topics.length, 'topic')}; list all
-                    </a>
-                  )
-                }
-              >
-                {topics.length === 0 ? <Note>There are no topics yet.</Note> : <Diagram topics={drawn} />}
-              </Card>
+              {queues.length > 0 && (
+                <Figures
+                  figures={[
+                    ...queueFigures(queues, total),
+                    ...(hasRecords ? [] : [has('dead letters') && letters, storeLag]),
+                  ]}
+                />
+              )}
+              {queues.length > 0 && <BusiestQueues topics={queues} />}
+              {hasRecords && (
+                <Figures
+                  figures={[
+                    ['Appends', rate(live.history.length === 0 ? undefined : sum(({ rate }) => rate))],
+                    ['Records', total(sum(({ records }) => records))],
+                    ['Lag in records, at most', total(lag)],
+                    letters,
+                    has('entities') && [
+                      'Reminders',
+                      total(
+                        sum(({ reminders }) => reminders?.pending),
+                        count,
+                      ),
+                    ],
+                    storeLag,
+                  ]}
+                />
+              )}
+              {hasRecords && (
+                <Card
+                  title="Flow"
+                  aside={
+                    drawn.length < flowing.length && (
+                      <a href={href('topics')}>
+                        {drawn.length} of {counted(flowing.length, 'topic')}; list all
+                      </a>
+                    )
+                  }
+                >
+                  {drawn.length === 0 ? <Note>There are no topics yet.</Note> : <Diagram topics={drawn} />}
+                </Card>
+              )}
             </>
           )
         }}
@@ -168,23 +188,38 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
   </Filtered>
 )
 
+const QUEUE_COLUMNS = [
+  '#Waiting',
+  '#Delayed',
+  '#Running',
+  '#Done',
+  '#Failed',
+  '#Cancelled',
+  '#Longest wait',
+  '#Workers',
+]
+
 export const QueuesView = ({ filter }: Params): JSX.Element => (
   <Filtered
     view="queues"
     title="Queues"
     filter={filter}
-    head={['*Queue', '#Waiting', '#Delayed', '#Running', '#Done', '#Failed', '#Cancelled', '#Longest wait', '#Workers']}
+    head={['*Queue', ...QUEUE_COLUMNS]}
     items={(topics) => topics.filter(({ kind }) => kind === 'queue')}
     textOf={({ name }) => name}
-    row={({ name, queue, error }) => [
-      <>
-        <a href={href('queue', { topic: name })}>{name}</a> {queue?.isPaused && <Badge tone="warning">paused</Badge>}
-        {error && <Badge tone="bad">cannot be read</Badge>}
-      </>,
-      ...(queue ? Object.values(queue.counts).map(count) : Object.keys(STATES).map(() => '…')),
-      queue?.counts.waiting ? duration(queue.waitingSeconds) : '–',
-      queue?.workers ? count(queue.workers.length) : '?',
-    ]}
+    row={(topic) => {
+      const { queue } = topic
+      if (queue === undefined) return [nameCell(topic), ...QUEUE_COLUMNS.map(() => '…')]
+      const { waiting, delayed, running, done, cancelled } = queue.counts
+      return [
+        nameCell(topic),
+        ...[waiting, delayed, running, done].map(countCell),
+        failedCell(queue),
+        countCell(cancelled),
+        waitCell(queue),
+        workersCell(queue),
+      ]
+    }}
   />
 )
 

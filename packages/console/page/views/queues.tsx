@@ -25,6 +25,7 @@ import {
 } from '../parts.js'
 import { href, type Params, submitTo } from '../route.js'
 import { Failures } from './failures.js'
+import { JobCharts } from './job-charts.js'
 import { Tabs } from './topic.js'
 
 type State = ShownJob['state']
@@ -33,6 +34,8 @@ const CANCELLING = 'cancelled, but its handler has not ended'
 type Queue = OutputOf<'queue'>
 
 const POLL_MS = 2000
+/** A list with few matches for an error reads every job of its state. */
+const SEARCH_POLL_MS = 15_000
 const PAGE_JOBS = 25
 
 /** Each state's tone, and the name of the time that a list shows. */
@@ -44,6 +47,8 @@ export const STATES: Record<State, [tone: Tone, time: string]> = {
   failed: ['bad', 'Finished'],
   cancelled: ['warning', 'Finished'],
 }
+
+const hasErrors = (state: string): boolean => state === 'failed' || state === 'delayed'
 
 export const JobLink = ({ topic, text }: { topic: string; text: string }): JSX.Element => (
   <a class="key" href={href('job', { topic, id: text })}>
@@ -122,18 +127,45 @@ export function JobActions({
   )
 }
 
-function RetryDelayedAction({ topic, tenant }: Listing): JSX.Element {
+function RetryDelayedAction({ topic, tenant, error }: Listing): JSX.Element {
   const plan = {
     effect: (
       <p>
-        All delayed jobs of {tenant === undefined ? topic : 'this tenant'} that have a failed attempt or are suspects
-        will be due now. Jobs that were only added for later, or postponed, keep their times.
+        All delayed jobs of {tenant === undefined ? topic : 'this tenant'}{' '}
+        {error === undefined ? 'that have a failed attempt or are suspects' : <WithError error={error} />} will be due
+        now. Jobs that were only added for later, or postponed, keep their times.
       </p>
     ),
-    run: async () => `Made ${counted((await call('retryDelayedJobs', { queue: topic, tenant })).retried, 'job')} due.`,
+    run: async () =>
+      `Made ${counted((await call('retryDelayedJobs', { queue: topic, tenant, error })).retried, 'job')} due.`,
   }
   return <Action label="Retry now" title="Retry the delayed jobs now?" topic={topic} plan={() => plan} />
 }
+
+function RetryFilteredAction({ topic, tenant, error }: Listing & { error: string }): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        All failed jobs of {tenant === undefined ? topic : 'this tenant'} <WithError error={error} /> will run again,
+        with all their attempts.
+      </p>
+    ),
+    run: async () =>
+      `Retried ${counted((await call('retryAllJobs', { queue: topic, tenant, error })).retried, 'job')}.`,
+  }
+  return (
+    <Action label="Retry these" title="Retry the jobs with this error?" topic={topic} isPrimary plan={() => plan} />
+  )
+}
+
+const WithError = ({ error }: { error: string }): JSX.Element => (
+  <>
+    whose error contains{' '}
+    <strong>
+      <Text text={shortId(error)} />
+    </strong>
+  </>
+)
 
 function RemoveAction({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element {
   const plan = {
@@ -190,6 +222,8 @@ interface Listing {
   topic: string
   state: State
   tenant: string | undefined
+  /** A part of the jobs' errors. */
+  error: string | undefined
   /** Where each page up to this one ends. A list can only be read forwards, so the URL holds the way back. */
   ends: number[]
 }
@@ -218,10 +252,10 @@ function Pages({ ends, next, ...params }: Listing & { next: number | undefined }
 }
 
 function Jobs(listing: Listing): JSX.Element {
-  const { topic, state, tenant, ends } = listing
-  const input = { queue: topic, state, tenant, after: ends.at(-1), limit: PAGE_JOBS, isBrief: true }
-  const loaded = useCall('jobPage', input, POLL_MS)
-  // A tenant's list has no count, and so no Clear, which would take the jobs of all tenants.
+  const { topic, state, tenant, error, ends } = listing
+  const input = { queue: topic, state, tenant, error, after: ends.at(-1), limit: PAGE_JOBS, isBrief: true }
+  const loaded = useCall('jobPage', input, error === undefined ? POLL_MS : SEARCH_POLL_MS)
+  // A filtered list has no count, and so no Clear, which would take the other jobs too.
   const { count: all = 0, next } = loaded.value ?? {}
   const hasTenants = tenant === undefined && loaded.value?.jobs.some((job) => job.tenant !== undefined)
   const isComplete = ends.length === 0 && next === undefined
@@ -232,6 +266,9 @@ function Jobs(listing: Listing): JSX.Element {
         <span class="actions">
           {!isComplete && `${STATES[state][1] === 'Finished' ? 'newest' : 'oldest'} first`}
           {state === 'delayed' && Boolean(loaded.value?.jobs.length) && <RetryDelayedAction {...listing} />}
+          {state === 'failed' && error !== undefined && Boolean(loaded.value?.jobs.length) && (
+            <RetryFilteredAction {...listing} error={error} />
+          )}
           {all > 0 && state !== 'running' && (
             <Action
               label="Clear"
@@ -253,16 +290,16 @@ function Jobs(listing: Listing): JSX.Element {
               ...(hasTenants ? ['Tenant'] : []),
               STATES[state][1],
               '#Attempts',
-              state === 'failed' ? '*Error and input' : '*Input',
+              hasErrors(state) ? '*Error and input' : '*Input',
               '',
             ]}
-            empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}is ${state}.`}
+            empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}${error === undefined ? '' : 'with this error '}is ${state}.`}
             rows={jobs.map((job) => [
               <JobLink key="id" topic={topic} text={job.id} />,
               ...(hasTenants
                 ? [
                     job.tenant !== undefined && (
-                      <a key="tenant" class="key" href={href('queue', { topic, state, tenant: job.tenant })}>
+                      <a key="tenant" class="key" href={href('queue', { topic, state, tenant: job.tenant, error })}>
                         <Text text={shortId(job.tenant)} />
                       </a>
                     ),
@@ -331,10 +368,19 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
       )}
       <Table
         isComplete
-        head={['*Worker', '#Running', '#Parallel']}
+        head={['*Worker', 'State', '#Running', '#Parallel']}
         empty={workers ? 'The queue has no worker.' : 'Workers and progress are not stored in the files.'}
         rows={(workers ?? []).map((worker) => [
           <Text key="name" text={processOf(worker)} />,
+          worker.blockedSeconds === undefined ? (
+            worker.running > 0 ? (
+              'busy'
+            ) : (
+              'idle'
+            )
+          ) : (
+            <Badge key="state" tone="bad">{`blocked for ${duration(worker.blockedSeconds)}`}</Badge>
+          ),
           count(worker.running),
           count(worker.parallel),
         ])}
@@ -362,9 +408,10 @@ function Limits({ limits }: Queue): JSX.Element {
   )
 }
 
-export function QueueView({ topic = '', state: given = '', tenant, after = '' }: Params): JSX.Element {
+export function QueueView({ topic = '', state: given = '', tenant, error: searched, after = '' }: Params): JSX.Element {
   const loaded = useCall('queue', { queue: topic }, POLL_MS)
   const state = Object.hasOwn(STATES, given) ? (given as State) : 'waiting'
+  const error = (hasErrors(state) && searched) || undefined
   const ends = (after.match(/\d{1,15}/g) ?? []).map(Number)
   return (
     <>
@@ -388,6 +435,7 @@ export function QueueView({ topic = '', state: given = '', tenant, after = '' }:
                 ['Failed', count(queue.counts.failed), queue.counts.failed > 0 && 'bad'],
               ]}
             />
+            <JobCharts key={topic} queue={topic} />
             <Card>
               <div class="searches">
                 <form
@@ -398,8 +446,15 @@ export function QueueView({ topic = '', state: given = '', tenant, after = '' }:
                   <Field label="Find a job by its id" name="id" required autocapitalize="off" />
                   <button type="submit">Find</button>
                 </form>
-                <form key={tenant} class="filters" onSubmit={submitTo('queue', { topic, state })}>
+                <form
+                  key={JSON.stringify([tenant, error])}
+                  class="filters"
+                  onSubmit={submitTo('queue', { topic, state })}
+                >
                   <Field label="Filter by tenant" name="tenant" defaultValue={tenant} autocapitalize="off" />
+                  {hasErrors(state) && (
+                    <Field label="Filter by error" name="error" defaultValue={error} autocapitalize="off" />
+                  )}
                   <button type="submit">Filter</button>
                 </form>
               </div>
@@ -412,7 +467,15 @@ export function QueueView({ topic = '', state: given = '', tenant, after = '' }:
                     </strong>{' '}
                     are listed.
                   </span>
-                  <a href={href('queue', { topic, state })}>Show all tenants</a>
+                  <a href={href('queue', { topic, state, error })}>Show all tenants</a>
+                </p>
+              )}
+              {error !== undefined && (
+                <p class="status">
+                  <span>
+                    Only the jobs <WithError error={error} /> are listed. Case matters.
+                  </span>
+                  <a href={href('queue', { topic, state, tenant })}>Show all errors</a>
                 </p>
               )}
             </Card>
@@ -420,15 +483,17 @@ export function QueueView({ topic = '', state: given = '', tenant, after = '' }:
               {Object.entries(queue.counts).map(([name, jobs]) => (
                 <a
                   key={name}
-                  href={href('queue', { topic, state: name, tenant })}
+                  href={href('queue', { topic, state: name, tenant, error: hasErrors(name) ? error : undefined })}
                   aria-current={name === state ? 'page' : undefined}
                 >
-                  {tenant === undefined && count(jobs)} {name}
+                  {(tenant ?? error) === undefined && count(jobs)} {name}
                 </a>
               ))}
             </nav>
-            {state === 'failed' && queue.counts.failed > 0 && <Failures key={tenant} queue={queue} tenant={tenant} />}
-            <Jobs topic={topic} state={state} tenant={tenant} ends={ends} />
+            {state === 'failed' && error === undefined && queue.counts.failed > 0 && (
+              <Failures key={tenant} queue={queue} tenant={tenant} />
+            )}
+            <Jobs topic={topic} state={state} tenant={tenant} error={error} ends={ends} />
             <Workers {...queue} />
             <Limits {...queue} />
           </>

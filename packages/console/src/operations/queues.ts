@@ -30,11 +30,26 @@ interface RunningJob {
   isOverlong?: true
 }
 
-export interface QueueDescription extends Omit<QueueStats, 'workers'> {
+interface DescribedWorker {
+  /** `host` and `pid` are null for a moment after a takeover. */
+  host: string | null
+  pid: number | null
+  parallel: number
+  running: number
+  /** Set if its thread has not answered for at least 5 s. An idle worker is noticed only by repeated descriptions. */
+  blockedSeconds?: number
+}
+
+/** A queue's attempts by minute. Its service has been counting since `sinceMs`. */
+type JobHistory = NonNullable<Awaited<ReturnType<JobQueue['status']>>['recent']> & { nowMs: number }
+
+export interface QueueDescription extends Omit<QueueStats, 'workers' | 'attempts'> {
+  /** The jobs that have finished in the last hour, or since the queue's service started. Omitted by a read-only log. */
+  lastHour?: { done: number; failed: number } | undefined
   /** A limit that is not set is omitted. */
   limits: Pick<QueueOptions, Limit>
-  /** Omitted by a read-only log, which cannot see them. `host` and `pid` are null for a moment after a takeover. */
-  workers?: { host: string | null; pid: number | null; parallel: number; running: number }[] | undefined
+  /** Omitted by a read-only log, which cannot see them. */
+  workers?: DescribedWorker[] | undefined
   oldestRunning?: RunningJob | undefined
   /** The longest duration among the last 100 done jobs. Omitted if none is known. */
   usualSeconds?: number | undefined
@@ -51,6 +66,8 @@ interface ErrorGroup {
   /** A hash of `pattern`, which is safe to type into a shell. */
   key: string
   pattern: string
+  /** Set if the group includes errors with an id that has no digit. It lists the like patterns that the group does not include. */
+  except?: string[] | undefined
   count: number
   firstAt: number
   lastAt: number
@@ -72,10 +89,13 @@ export interface QueueFailures {
 const LOOK = { prefersWriter: true } as const
 const CHANGE = { isAction: true } as const
 const JOB = { queue: text, id: text }
+/** From an `ErrorGroup`. */
+const GROUP = { pattern: optionalText, except: z.array(text).optional() }
 const CLEARABLE = ['waiting', 'delayed', 'done', 'failed', 'cancelled'] as const
 /** Each may replay its log. */
 const QUEUES_AT_ONCE = 8
 const NAMES_SHOWN_MAX = 50
+const HOUR_MS = 3_600_000
 /** A job is overlong after this multiple of `usualSeconds`, but not within a minute, in which a busy host may stall any job. */
 const OVERLONG_FACTOR = 3
 const OVERLONG_SECONDS_MIN = 60
@@ -90,12 +110,12 @@ const listJobs = operation(
   LOOK,
   {
     ...{ queue: text, state: z.enum([...CLEARABLE, 'running']), limit: wholeUpTo(10_000, 100) },
-    ...{ tenant: optionalText, error: optionalText, pattern: optionalText },
+    ...{ tenant: optionalText, error: optionalText, ...GROUP },
     ...{ after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
   },
   async ({ walrus, signal, decode }, { queue: name, state, limit, after, lengthMax, isBrief, ...choice }) => {
-    const { tenant, error, pattern: group } = choice
-    const options = { signal, tenant, error, group }
+    const { tenant, error, pattern: group, except } = choice
+    const options = { signal, tenant, error, group, except }
     const queue = await existingQueue(walrus, name)
     const jobs: ShownJob[] = []
     let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
@@ -144,6 +164,15 @@ export const QUEUE_OPERATIONS = {
   queue: operation(LOOK, { queue: text }, async ({ walrus, signal }, { queue }) =>
     describeQueue(walrus, await existingQueue(walrus, queue), signal),
   ),
+  /** Null for a read-only log, and for a service of 0.8.0 or earlier. */
+  jobHistory: operation(
+    LOOK,
+    { queue: text, spanMs: wholeUpTo(24 * HOUR_MS, HOUR_MS) },
+    async ({ walrus, signal }, { queue, spanMs }): Promise<JobHistory | null> => {
+      const { recent, nowMs } = await (await existingQueue(walrus, queue)).status({ signal, recentMs: spanMs })
+      return recent === undefined ? null : { ...recent, nowMs: nowMs! }
+    },
+  ),
   /** The commands of 0.7.0 call this. */
   jobs: listJobs,
   /** An application of 0.7.0 would refuse `tenant` and `after`. It does not know this name, so the caller reads the files instead. */
@@ -166,11 +195,13 @@ export const QUEUE_OPERATIONS = {
   /** `end` and `countedAt` are from `failures`, and spare the jobs that have failed since. */
   retryJobs: operation(
     CHANGE,
-    { queue: text, pattern: optionalText, tenant: optionalText, end: whole, countedAt: z.number() },
-    async ({ walrus, signal }, { queue: name, pattern: group, tenant, end, countedAt }) => {
+    { queue: text, ...GROUP, tenant: optionalText, end: whole, countedAt: z.number() },
+    async ({ walrus, signal }, { queue: name, pattern: group, except, tenant, end, countedAt }) => {
       const queue = await existingQueue(walrus, name)
       return {
-        retried: await queue.retryCounted({ group, tenant }, end, countedAt, { signal }).catch(explainOldService),
+        retried: await queue
+          .retryCounted({ group, except, tenant }, end, countedAt, { signal })
+          .catch(explainOldService),
       }
     },
   ),
@@ -245,17 +276,18 @@ async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: A
   const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant }).catch(explainOldService)
   return {
     count: groups.reduce((sum, { count }) => sum + count, others),
-    groups: groups.map(({ group, count, firstMs, lastMs, id, error }) => ({
+    groups: groups.map(({ group, except, count, firstMs, lastMs, id, error }) => ({
       key: createHash('sha256').update(group).digest('hex').slice(0, 10),
-      ...{ pattern: group, count, firstAt: firstMs, lastAt: lastMs, example: { id, error: cutError(error) } },
+      ...{ pattern: group, except, count, firstAt: firstMs, lastAt: lastMs, example: { id, error: cutError(error) } },
     })),
     ...{ others, end: seen, countedAt: nowMs },
   }
 }
 
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
-  const status = await queue.status({ signal })
-  const { stats, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs, isDiskFull } = status
+  const status = await queue.status({ signal, recentMs: HOUR_MS, probes: true })
+  const { attempts: _attempts, ...stats } = status.stats
+  const { recent, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs, isDiskFull } = status
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
   const usualSeconds = typeof usualMs === 'number' ? usualMs / 1000 : undefined
   const seconds = oldest ? Math.max((nowMs ?? Date.now()) - oldest.startedMs, 0) / 1000 : 0
@@ -265,8 +297,17 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
       : Math.max(OVERLONG_FACTOR * usualSeconds, OVERLONG_SECONDS_MIN)
   return {
     ...stats,
+    lastHour: recent?.minutes.reduce(
+      (sum, { done, failed }) => ({ done: sum.done + done, failed: sum.failed + failed }),
+      { done: 0, failed: 0 },
+    ),
     limits: Object.fromEntries(Object.entries(settings).filter(([, limit]) => Number.isFinite(limit))),
-    workers: walrus.isReadOnly ? undefined : workers.map(({ id: _id, ...worker }) => worker),
+    workers: walrus.isReadOnly
+      ? undefined
+      : workers.map(({ id: _id, blockedMs, ...worker }) => ({
+          ...worker,
+          ...(blockedMs && { blockedSeconds: blockedMs / 1000 }),
+        })),
     oldestRunning: oldest
       ? {
           id: oldest.id,

@@ -381,6 +381,7 @@ function weightOf({ summary }: Entry): number {
     buffer?.bytes ||
     queue?.counts.waiting ||
     queue?.oldestRunning?.isOverlong ||
+    queue?.workers?.some(({ blockedSeconds }) => blockedSeconds) ||
     groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)

@@ -22,7 +22,6 @@ export async function showJob(
   const record = { bytes: stored.input ?? null, key: Buffer.from(facts.id), headers: stored.headers }
   return {
     ...facts,
-    ...(stored.durationMs !== undefined && { durationMs: stored.durationMs }),
     input: await showDecoded(decoderFor(decode, topic), record, show(record.bytes, input), lengthMax),
     ...(progress !== undefined && { progress: showValue(progress, lengthMax) }),
     ...(saved !== undefined && { saved: showValue(saved, lengthMax) }),
