@@ -179,12 +179,15 @@ test('a replica whose last lease was pruned discards its uncommitted tail', asyn
   // Send a single batch, so that no later lease begins at a batch boundary.
   void Promise.all(client.askTogether(Array.from({ length: 40 }, () => 'PUT trips stale')))
   await world.pass(500)
+  const leases = keysWith('lease/trips/').length
   world.kill(away, false)
   world.net.cut.clear()
   // The other nodes prune only while this one is running, so save its stale replica now and restore it afterwards.
   const folder = `/data/node-${away.id}/trips`
   const backup = away.disk.clone()
   replayWals({ ...world.nodes[0].program!.machine, fs: backup }, `/data/node-${away.id}`)
+  // If it were back before the failover, it would go on leading, and commit its tail.
+  await world.until('another node leads', () => keysWith('lease/trips/').length > leases)
   world.start(away)
   await world.until('it is back', () => away.node !== undefined)
   await write(30)

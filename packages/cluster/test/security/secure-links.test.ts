@@ -248,7 +248,8 @@ test.each(['secure', 'plain'])("a data thread's port is reached over a %s link",
   const thread = await linkedNode(machine, at(2, route.port), greetingOf(2), two.security, { key: route.key })
   const one = await start(1, [next, old], { allowPlain: true })
   for (let sent = 0; sent < 2; sent++) {
-    one.links.send(2, FED)
+    // A short frame is written in a microtask, which only the node's own turn runs in time.
+    one.program.machine.soon(() => one.links.send(2, FED))
     await world.pass(100)
   }
   expect([thread.seen.messages, thread.links.counts]).toEqual([1, { ...NONE, [kind]: 1 }])
