@@ -55,6 +55,8 @@ groups:
       # The leader and each application report the whole queue, so take the maximum across instances.
       - alert: WalrusJobsWaiting
         expr: max by (job, queue) (walrus_queue_waiting_seconds) > 600 unless max by (job, queue) (walrus_queue_paused) == 1
+        # A job that returns at a deploy keeps the time at which it first became ready.
+        for: 5m
         annotations:
           summary: "A job of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
       - alert: WalrusQueueWithoutWorker
@@ -65,24 +67,38 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.queue }} has had waiting jobs but no worker for five minutes. Start the process that calls work."
-      # Take each instance's increase before the maximum. The maximum of a counter falls when an instance goes, which would look like a reset.
+      - alert: WalrusWorkersBlocked
+        expr: max by (job, queue) (walrus_queue_blocked_workers) > 0
+        for: 5m
+        annotations:
+          summary: "A worker of {{ $labels.queue }} has been blocked for five minutes. 'walrus queue describe' names its process."
+      - alert: WalrusQueueDiskFull
+        expr: max by (job, queue) (walrus_queue_disk_full) == 1
+        for: 5m
+        annotations:
+          summary: "The disk of {{ $labels.queue }} is full, so adds are refused, and jobs that write are postponed. See 'A disk is full' in docs/operating/runbook.md."
+      # All instances report one stored counter, and may replace each other. increase() would miss what happens between two of them.
+      - record: queue_outcome:walrus_queue_attempts:increase15m
+        expr: >
+          max by (job, queue, outcome) (max_over_time(walrus_queue_attempts_total[2m]))
+          - min by (job, queue, outcome) (min_over_time(walrus_queue_attempts_total[15m]))
       # A few failed attempts of a quiet queue are left alone, unless a job has failed for good.
       - alert: WalrusJobsFailing
         expr: >
-          max by (job, queue) (
-            sum without (outcome) (increase(walrus_queue_attempts_total{outcome=~"failed|retried"}[15m]))
-            / sum without (outcome) (increase(walrus_queue_attempts_total{outcome=~"done|failed|retried"}[15m]))
-          ) > 0.2
-          and (
-            max by (job, queue) (increase(walrus_queue_attempts_total{outcome="failed"}[15m])) > 0
-            or max by (job, queue) (increase(walrus_queue_attempts_total{outcome="retried"}[15m])) >= 10
+          sum by (job, queue) (queue_outcome:walrus_queue_attempts:increase15m{outcome=~"failed|retried"})
+          / sum by (job, queue) (queue_outcome:walrus_queue_attempts:increase15m{outcome=~"done|failed|retried"}) > 0.2
+          and on (job, queue) (
+            queue_outcome:walrus_queue_attempts:increase15m{outcome="failed"} > 0
+            or queue_outcome:walrus_queue_attempts:increase15m{outcome="retried"} >= 10
           )
         for: 5m
         annotations:
           summary: "{{ $value | humanizePercentage }} of the attempts of {{ $labels.queue }} have failed in the last 15 minutes. See 'Jobs wait or fail' in docs/operating/runbook.md."
       # One killed process is no fault of its jobs, so this counts only those that have crashed twice in a row.
       - alert: WalrusJobsCrashing
-        expr: max by (job, queue) (increase(walrus_queue_repeated_crashes_total[30m])) > 0
+        expr: >
+          max by (job, queue) (max_over_time(walrus_queue_repeated_crashes_total[10m]))
+          > min by (job, queue) (min_over_time(walrus_queue_repeated_crashes_total[30m]))
         annotations:
           summary: "Workers keep dying while they run the same jobs of {{ $labels.queue }}. See 'Jobs wait or fail' in docs/operating/runbook.md."
       - alert: WalrusQueueNearlyFull

@@ -11,7 +11,7 @@ test('each video finishes once, although its worker is killed and replaced', asy
   expect((await outputOf(import.meta.url)).split('\n')).toEqual([
     ...['killed the worker', 'deployed a new worker', 'killed the worker', 'deployed a new worker'],
     'cats.mp4: 100 parts are published',
-    expect.stringMatching(/^broken\.mp4: JOB_FAILED: .*part 57 is failed: .*the part is corrupt/),
+    expect.stringMatching(/^broken\.mp4: JOB_FAILED: .*part 57: .*the part is corrupt/),
     'dogs.mp4: 100 parts are published',
     'releases: 2 done, 0 failed',
     'uploads: 3 done, 0 failed',
@@ -85,7 +85,7 @@ test('parents hold no slot while their children run', () =>
     expect(await counts('parts')).toMatchObject({ waiting: 1190, running: 10 })
   }))
 
-test('a parent fails with its child, and continues once both are retried', () =>
+test('a parent fails with its child, and continues once both are retried, days later', () =>
   withTestKit(async (kit) => {
     let isBroken = true
     const { published, upload, start } = flowIn(kit, ({ part }) => {
@@ -96,9 +96,28 @@ test('a parent fails with its child, and continues once both are retried', () =>
     await start()
     await kit.advance(MINUTE_MS)
     const [videos, parts] = [await kit.walrus.queue('videos'), await kit.walrus.queue('parts')]
-    await expect(videos.result('a')).rejects.toThrow(/part 7 is failed: .*corrupt/)
+    await expect(videos.result('a')).rejects.toThrow(/part 7: .*corrupt/)
+    await kit.advance(6 * 1440 * MINUTE_MS)
     isBroken = false
     for (const queue of [parts, videos]) expect(await queue.retryAll()).toBe(1)
     await kit.advance(MINUTE_MS)
     expect(published).toEqual([{ file: 'a', parts: PARTS }])
+  }))
+
+test('a parent that is replaced adds only the children that are gone', () =>
+  withTestKit(async (kit) => {
+    const encode = vi.fn(({ part }) => part)
+    const { published, upload, start } = flowIn(kit, encode)
+    const [videos, parts] = [await kit.walrus.queue('videos'), await kit.walrus.queue('parts')]
+    await parts.pause()
+    await upload('a')
+    await start()
+    await kit.advance(MINUTE_MS)
+    await parts.remove('a/7')
+    await parts.resume()
+    await kit.advance(MINUTE_MS)
+    await expect(videos.result('a')).rejects.toThrow('part 7: gone')
+    await videos.add((await videos.get('a'))!.input, { id: 'a', replace: true })
+    await kit.advance(MINUTE_MS)
+    expect([published, encode.mock.calls.length]).toEqual([[{ file: 'a', parts: PARTS }], 100])
   }))

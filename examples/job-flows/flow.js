@@ -4,9 +4,10 @@ const CHECK_MS = 1000
 
 /** @param {import('walrus-log').Walrus} walrus @param {typeof import('./steps.js')} steps */
 export async function startFlow(walrus, { probe, encode, publish }) {
-  const names = ['uploads', 'videos', 'parts', 'releases']
-  /** @type {import('walrus-log').JobQueue<any, any>[]} */
-  const [uploads, videos, parts, releases] = await Promise.all(names.map((name) => walrus.queue(name)))
+  // A failed parent can be retried for a week, so done jobs and their ids must last longer.
+  /** @returns {Promise<import('walrus-log').JobQueue<any, any>>} */
+  const open = (/** @type {string} */ name) => walrus.queue(name, { keepMs: 14 * 86_400_000 })
+  const [uploads, videos, parts, releases] = await Promise.all(['uploads', 'videos', 'parts', 'releases'].map(open))
   const options = { parallel: 10, retryMs: [1000, 60_000] }
 
   // A chain. If this job runs again, the id keeps it from adding a second video.
@@ -25,7 +26,7 @@ export async function startFlow(walrus, { probe, encode, publish }) {
     for (const [part, child] of children.entries()) {
       const state = child?.state ?? 'gone'
       if (['failed', 'cancelled', 'gone'].includes(state))
-        throw new NonRetryableError(`part ${part} is ${state}: ${child?.error ?? 'it has no result'}`)
+        throw new NonRetryableError(`part ${part}: ${child?.error ?? state}`)
     }
     if (children.some((child) => child?.state !== 'done')) return postpone(CHECK_MS)
     await releases.add({ file, parts: children.map((child) => child?.result) }, { id })

@@ -10,7 +10,7 @@ import { actorMetrics, withTestKit } from 'walrus-log'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 
 const RULES = fileURLToPath(new URL('../../deploy/alerts.yaml', import.meta.url))
-const JOB_ALERTS = 'ALERTS{alertstate="firing", alertname=~"WalrusJobs.*|WalrusQueue.*"}'
+const JOB_ALERTS = 'ALERTS{alertstate="firing", alertname=~"Walrus(Jobs|Queue|Workers).*"}'
 const MINUTES = 60
 
 function promtool(words: string[], input = ''): void {
@@ -81,6 +81,26 @@ test('old failures and crashes fire nothing when the queue moves to another inst
 test('repeated crashes fire an alert, also if the only process was down meanwhile', () =>
   evaluate([[named('repeated_crashes_total'), '0x10 stale _x3 4x45']], { 10: [], 16: ['WalrusJobsCrashing'], 50: [] }))
 
+test('repeated crashes fire an alert if each process returns as another instance', () =>
+  evaluate(
+    [0, 1, 2].map((n) => [named('repeated_crashes_total', `pod-${n}`), `_x${5 * n + 1} ${n}x2 stale`]),
+    { 3: [], 8: ['WalrusJobsCrashing'] },
+  ))
+
+test('neither the one failure that a brief instance has seen fires an alert, nor a counter that has fallen', () => {
+  const brief = { done: '_x20 2000 2000 stale', failed: '_x20 0 1 stale', retried: '_x20 0 0 stale', postponed: '_' }
+  evaluate([...attempts({ done: '0+100x60', failed: '0x20 1x40' }), ...attempts(brief, 'b')], { 28: [] })
+  evaluate(attempts({ failed: '5001x20 5000x40' }), { 22: [], 28: [] })
+})
+
+test.for([
+  ['blocked_workers', '1', 'WalrusWorkersBlocked'],
+  ['disk_full', '1', 'WalrusQueueDiskFull'],
+  ['waiting_seconds', '1800', 'WalrusJobsWaiting'],
+])('%s fires an alert only if it lasts', ([name, value, alert]) =>
+  evaluate([[named(name), `0x4 ${value} 0x3 ${value}x20`]], { 5: [], 12: [], 20: [alert] }),
+)
+
 test.for([
   ['has work but no worker', '5x60', '1x10 0x50', '0x60', true],
   ['has no worker during a deploy', '5x60', '1x14 0x2 1x43', '0x60', false],
@@ -106,6 +126,6 @@ test("an application reports every series that the jobs' rules and the guide's q
     const lines = (await registry.metrics()).split('\n').filter((line) => line.includes('walrus_queue_'))
     promtool(['check', 'metrics'], `${lines.join('\n')}\n`)
     const guide = new URL('../../docs/guide/watching-jobs.md', import.meta.url)
-    const wanted = [RULES, guide].flatMap((file) => fs.readFileSync(file, 'utf8').match(/walrus_queue_\w+/g)!)
+    const wanted = [RULES, guide].flatMap((file) => fs.readFileSync(file, 'utf8').match(/(?<!:)walrus_queue_\w+/g)!)
     expect(lines.map((line) => line.split('{')[0])).toEqual(expect.arrayContaining([...new Set(wanted)]))
   }))

@@ -20,6 +20,9 @@ const LATE_SECONDS = 60
 /** Entities commit their progress every second, and their callers wait, so a much shorter lag is listed. So is a queue without a worker. */
 const STALLED_SECONDS = 10
 
+/** A queue is listed if it has retried this many attempts in an hour, and no more jobs were done. */
+const RETRIES_MIN = 10
+
 export const isStalled = (backlog?: Backlog): backlog is Backlog & { seconds: number } =>
   (backlog?.seconds ?? 0) > STALLED_SECONDS
 
@@ -44,12 +47,16 @@ export function concernsOf(overview: Overview, cluster: Live['cluster']['value']
   }
   // A blocked process is found in each of its groups and queues.
   const isFirst = ({ title }: Concern, at: number): boolean =>
-    !title.endsWith(' is blocked') || concerns.findIndex((other) => other.title === title) === at
+    !title.includes(' is blocked') || concerns.findIndex((other) => other.title === title) === at
   return concerns.filter(isFirst).toSorted((one, other) => Number(one.tone !== 'bad') - Number(other.tone !== 'bad'))
 }
 
 /** Whether the topic or one of its groups is in the list of problems. */
 export const needsAttention = (topic: TopicSummary): boolean => !ofTopic(topic, false).next().done
+
+/** 2 if the topic has an urgent problem, 1 if it has another, and otherwise 0. */
+export const urgencyOf = (topic: TopicSummary): number =>
+  Math.max(0, ...Array.from(ofTopic(topic, false), ({ tone }) => (tone === 'bad' ? 2 : 1)))
 
 export const groupNeedsAttention = (group: GroupSummary): boolean => !ofGroup('', group, false).next().done
 
@@ -145,6 +152,7 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
     workers,
     oldestRunning: oldest,
     usualSeconds,
+    lastHour,
   } = summary
   const common = { tone: 'warning', icon: 'queue', link: href('queue', { topic }) } as const
   const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
@@ -161,8 +169,8 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
         ...common,
         tone: 'bad',
         icon: 'alert',
-        title: `A thread of ${ownerName({ member: { host: worker.host ?? undefined, pid: worker.pid ?? undefined } })} is blocked`,
-        detail: `Its worker of ${topic} has not answered for ${duration(worker.blockedSeconds)}. Restart the process if it stays blocked.`,
+        title: `A worker is blocked in ${ownerName({ member: { host: worker.host ?? undefined, pid: worker.pid ?? undefined } })}`,
+        detail: `It has not answered ${topic} for ${duration(worker.blockedSeconds)}. Restart the process if it stays blocked.`,
       }
   if (oldest?.isOverlong) {
     const { id, seconds = 0 } = oldest
@@ -175,6 +183,14 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
       link: id === null ? href('queue', { topic, state: 'running' }) : href('job', { topic, id }),
     }
   }
+  if (lastHour && counts.delayed > 0 && lastHour.retried >= Math.max(RETRIES_MIN, lastHour.done))
+    yield {
+      ...common,
+      icon: 'retry',
+      title: `Most attempts of ${topic} fail`,
+      detail: `In the last hour, ${count(lastHour.retried)} were retried, and ${counted(lastHour.done, 'job')} done.`,
+      link: href('queue', { topic, state: 'delayed' }),
+    }
   if (counts.failed > 0)
     yield {
       ...common,

@@ -103,7 +103,7 @@ test("a queue's history has the last hour or day, unless only the files are read
   const { sinceMs, nowMs, minutes } = await run('jobHistory', { queue: 'mails', spanMs: DAY_MS })
   expect([sinceMs >= beganMs, sinceMs <= nowMs]).toEqual([true, true])
   expect(minutes.reduce((sum: number, { failed }: { failed: number }) => sum + failed, 0)).toBe(6)
-  expect((await run('queue', { queue: 'mails' })).lastHour).toEqual({ done: 0, failed: 6 })
+  expect((await run('queue', { queue: 'mails' })).lastHour).toEqual({ done: 0, failed: 6, retried: 0 })
   expect((await run('jobHistory', { queue: 'mails', spanMs: DAY_MS + 1 })).code).toBe('INVALID_ARGUMENT')
   await using reader = await Walrus.open(dir, { readOnly: true })
   expect(await (await call((await openConsole(reader)).url, 'jobHistory', { queue: 'mails' })).result).toBeNull()
@@ -470,12 +470,13 @@ describe.skipIf(!hasChromium)('the page', () => {
     const { walrus } = await openLog()
     const queue = await walrus.queue<string>('mails')
     const worker = queue.work((id) => Promise.reject(new Error(`no answer to ${id}`)), { onFailed() {} })
-    await queue.addAll(['req_a1', 'req_b2', 'req_c3', 'req_dd', 'anything', 'anything'].map((input) => ({ input })))
-    await expect.poll(() => queue.counts()).toMatchObject({ failed: 6 })
+    const ids = [...Array.from({ length: 10 }, (_, n) => `req_a${n}`), 'req_dd', 'anyone', 'anyone']
+    await queue.addAll(ids.map((input) => ({ input })))
+    await expect.poll(() => queue.counts()).toMatchObject({ failed: 13 })
     await worker.close()
     const page = await open(`${(await openConsole(walrus)).url}#/queue?topic=mails&state=failed`)
-    await act(row(page, 'By error', 'no answer to …'), 'Retry these', '4 failed jobs', 'Retried 4 jobs.')
-    expect(await queue.list('failed')).toMatchObject([{ input: 'anything' }, { input: 'anything' }])
+    await act(row(page, 'By error', 'no answer to …'), 'Retry these', '11 failed jobs', 'Retried 11 jobs.')
+    expect(await queue.list('failed')).toMatchObject([{ input: 'anyone' }, { input: 'anyone' }])
   })
 
   test('filters failed and delayed jobs by their error, and runs those now', async () => {
@@ -492,12 +493,22 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(page, /Only the jobs whose error contains <i>do are listed.*Failed jobs.*<i>down/s)
     expect([await page.getByText('bounced').count(), await button(page, 'Clear').count()]).toEqual([0, 0])
     await act(page, 'Retry these', 'whose error contains <i>do', 'Retried 2 jobs.')
-    await shows(page, 'No job with this error is failed.')
+    await shows(page, 'No job is failed with this error.')
     await page.getByRole('link', { name: 'delayed', exact: true }).click()
     await act(page, 'Retry now', 'whose error contains <i>do', 'Made 2 jobs due.')
     await page.getByRole('link', { name: 'Show all errors' }).click()
     await act(row(page, 'Delayed jobs', 'bounced'), 'Run now', 'will be due now', 'The job is due now.')
     expect(await queue.counts()).toMatchObject({ waiting: 5, delayed: 0, failed: 1 })
+  })
+
+  test('names a queue whose jobs all wait for a retry', async () => {
+    const { walrus } = await openLog()
+    const queue = await walrus.queue('mails')
+    queue.work(() => Promise.reject(new Error('down')), { retryMs: [DAY_MS], parallel: 10 })
+    await queue.addAll(Array(10).fill({ input: 1 }))
+    const page = await open((await openConsole(walrus)).url)
+    await page.getByRole('link', { name: 'Most attempts of mails fail' }).click()
+    await shows(page, /Delayed\s+10.*Delayed jobs.*down/s)
   })
 
   test('shows a blocked worker on the overview, in the list and in its queue', async () => {
@@ -507,7 +518,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     const page = await open((await openConsole(walrus)).url)
     await shows(
       page,
-      /A thread of process 7 on web-1 is blocked\s+Its worker of mails has not answered for 42 s.*1 of 2 blocked/s,
+      /A worker is blocked in process 7 on web-1\s+It has not answered mails for 42 s.*1 of 2 blocked/s,
     )
     await visit(page, 'queue?topic=mails')
     await shows(page.getByRole('region', { name: 'Workers' }), /blocked for 42 s.*idle/s)

@@ -3,8 +3,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test } from 'vitest'
 import { type JobAttempt, type JobInfo, NonRetryableError, type TestKit, Walrus, withTestKit } from '#actors/index.js'
+import { TIMED_OUT } from '#actors/log/common/queue.js'
 import { AttemptCounts } from '#actors/log/queue/service/attempt-counts.js'
+import { JobTable } from '#actors/log/queue/service/job-table.js'
 import { openInlineLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
+import { Script } from './script.js'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 1440 * MINUTE_MS
@@ -118,9 +121,9 @@ test('jobs on threads are counted and published, and a read-only log has the cou
 })
 
 test('the counts by minute keep a day, also if the clock steps', () => {
-  const counts = new AttemptCounts(undefined, 0)
+  const counts = new AttemptCounts(undefined, new JobTable(), 0)
   const countAt = (nowMs: number, outcome: 'done' | 'failed' | 'retried' | 'postponed' = 'done', ranMs = 5) =>
-    counts.count(outcome, 0, ranMs, 0, nowMs)
+    counts.count(1, outcome, 0, ranMs, 0, nowMs)
   countAt(1000 * DAY_MS)
   for (const [index, outcome] of (['done', 'failed', 'retried', 'postponed'] as const).entries())
     countAt(1000, outcome, 10 * (index + 1))
@@ -132,4 +135,61 @@ test('the counts by minute keep a day, also if the clock steps', () => {
   expect([60 * MINUTE_MS, DAY_MS, 3 * DAY_MS].map((ms) => counts.recent(ms, 3 * DAY_MS).minutes.length)).toEqual([
     61, 1441, 1441,
   ])
+})
+
+test.for(['a deploy', 'a crash'])('the time that a job has run before %s does not count as waiting', (end) =>
+  withTestKit(async (kit) => {
+    const queue = await kit.walrus.queue('jobs')
+    await queue.add(1)
+    await kit.advance(3000)
+    const worker = queue.work(never)
+    await kit.advance(30 * MINUTE_MS)
+    await (end === 'a crash' ? kit.crash() : worker.close())
+    const reopened = await kit.walrus.queue('jobs')
+    await reopened.counts()
+    await kit.advance(10_000)
+    reopened.work(() => 1)
+    await kit.advance(1000)
+    expect((await attemptsOf(kit)).waited.sumSeconds).toBeCloseTo(13, 0)
+  }),
+)
+
+test('after a restart, the counts by minute have the finished jobs that are kept', () =>
+  withTestKit(async (kit) => {
+    const queue = await kit.walrus.queue('jobs')
+    queue.work((input) => input ?? Promise.reject(new Error('no input')), { onFailed() {} })
+    await queue.addAll([1, 2, null].map((input) => ({ input })))
+    await kit.advance(10 * MINUTE_MS)
+    const recent = async () => (await (await kit.walrus.queue('jobs')).status({ recentMs: DAY_MS })).recent!
+    const before = await recent()
+    await kit.crash()
+    expect(before.minutes).toMatchObject([{ done: 2, failed: 1 }])
+    expect(await recent()).toEqual({ sinceMs: Date.now(), minutes: before.minutes })
+  }))
+
+test('a job that has blocked its worker is counted once, with the time of its block', () => {
+  const counts = new AttemptCounts(undefined, new JobTable(), 0)
+  counts.count(1, 'released', 5, 9000, TIMED_OUT, 9005)
+  counts.count(1, 'failed', 9010, 2, TIMED_OUT, 9012)
+  const [outcomes, [waitedMs], [ranMs]] = counts.totals
+  expect([outcomes, waitedMs, ranMs]).toEqual([[0, 0, 1], 10, 9000])
+})
+
+test('a slow disk makes no worker look blocked, but its own silence does', async () => {
+  const world = new Script()
+  await world.take({})
+  world.beat()
+  world.delayMs = (call) => (call === 'append' ? 6000 : 0)
+  world.add({ id: 'a' })
+  const taking = world.poll({})
+  await world.clock.pass(100)
+  const blockedMs = async () => (await world.ask({ op: 'status' })).workers[0].blockedMs
+  expect(await blockedMs()).toBeUndefined()
+  await taking
+  world.delayMs = () => 0
+  for (let second = 0; second < 6; second++) {
+    world.beat()
+    await world.clock.pass(1000)
+  }
+  expect(await blockedMs()).toBeGreaterThanOrEqual(5000)
 })

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JobInfo, NonRetryableError, withTestKit } from '#actors/index.js'
 import { ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
-import { FailureGroups, groupOf, isSelected } from '#actors/log/queue/service/error-groups.js'
+import { FailureGroups, groupOf, selectorOf } from '#actors/log/queue/service/error-groups.js'
 import { CONFIRM_MS, DELIVERIES_MAX } from '#actors/log/queue/service/job-notices.js'
 import { expectRefusal, openInlineLog, openLog, temporaryDirectory, untilPasses } from '../log/fixture.js'
 import { grantsOf, never, ServiceWorld } from './service-world.js'
@@ -115,19 +115,27 @@ test.each([
   ['Error: 550 5.1.1 <ann@example.com>: no such address', 'Error: 550 … no such address'],
   ['Error: no user 503', 'Error: no user …'],
   ['Error: status 4041, id 0b9e-77aa', 'Error: status …, id …'],
+  ['Error: \nInvalid `user.create()` in a.js:17\n  Unique failed', 'Error: Invalid `user.create()` in … Unique failed'],
+  ['ZodError: [\n  { "code": "too_big" }', 'ZodError: [ { "code": "too_big" }'],
+  ['S3ServiceException: denied for u17', 'S3ServiceException: denied for …'],
+  ['Error: upstream failed (401) with {"status":503,"id":17}', 'Error: upstream failed (401) with {"status":503,"id"…'],
+  ['Error: ffmpeg exited with code 137 for 17.mp4', 'Error: ffmpeg exited with code 137 for …'],
 ])('errors are grouped without their particulars: %s', (error, group) => expect(groupOf(error)).toBe(group))
 
-function grouped(errors: string[]) {
-  const collected = new FailureGroups()
+/** Also checks that the largest groups select exactly the errors that they have counted. */
+function grouped(errors: string[], hasVariants = true) {
+  const collected = new FailureGroups(hasVariants)
   for (const error of errors) collected.add({ group: groupOf(error), count: 1, firstMs: 0, lastMs: 0, error, id: null })
   const { groups, others } = collected.finish()
-  for (const group of groups)
-    expect(
-      errors.filter((error) => isSelected([error, null], { group: group.group, except: group.except })).length,
-      group.group,
-    ).toBe(group.count)
-  return [...groups.map(({ group, count }) => [group, count]), ...(others > 0 ? [['others', others]] : [])]
+  for (const { group, variants, count } of groups.slice(0, 10)) {
+    const isSelected = selectorOf({ group, variants })
+    expect(errors.filter((error) => isSelected([error, null])).length, group).toBe(count)
+  }
+  expect(groups.reduce((sum, { count }) => sum + count, others)).toBe(errors.length)
+  return groups.map(({ group, count }) => [group, count])
 }
+
+const times = (length: number, errorOf: (n: number) => string): string[] => Array.from({ length }, (_, n) => errorOf(n))
 
 const idOf = (n: number, length: number, isLowerCase = false): string => {
   const id = createHash('sha256').update(String(n)).digest('base64').replace(/\W/g, '').slice(0, length)
@@ -142,18 +150,29 @@ test.each<[number, (n: number) => string, string]>([
     'request … timed out (id="…")',
   ],
   [1000, (n) => `no file ${n} /tmp/${idOf(n, 6, true)}/in.mov here`, 'no file … here'],
+  [1000, (n) => `x-amz-id: ${idOf(n, 8)}==`, 'x-amz-id: …'],
   [40_000, (n) => `the request ${idOf(n, 7, true)} has failed`, 'the request … has failed'],
 ])('%i errors are one group, although some of their ids have no digit', (length, errorOf, pattern) =>
   expect(grouped(Array.from({ length }, (_, n) => `Error: ${errorOf(n)}`))).toEqual([[`Error: ${pattern}`, length]]),
 )
 
-test('a frequent word, a code, a status and a bare message are causes of their own, and a group selects none of them', () => {
-  const errors = Array.from({ length: 100 }, (_, n) => `Error: the upstream answered x${n}`)
-  const rare = ['abcdefgh', 'ECONNRESET', 'NO_QUORUM', '503', 'nothing at all']
-  errors.push(...[...rare, 'undefined', 'undefined'].map((word) => `Error: the upstream answered ${word}`))
-  expect(grouped([...errors, 'Error: 1', 'Error: 2', 'Error: timeout']).map(([, count]) => count)).toEqual([
-    101, 2, 2, 1, 1, 1, 1, 1,
-  ])
+test('a frequent word, a code, a status and a word of another length are causes of their own', () => {
+  const words = ['abcdefgh', 'ECONNRESET', 'NO_QUORUM', '503', 'unauthorized', 'abcdefg1 twice', 'undefined', 'undefined']
+  const errors = [...times(100, (n) => `req_x${100 + n}`), ...words].map((word) => `Error: the upstream answered ${word}`)
+  expect(grouped(errors).map(([, count]) => count)).toEqual([101, 2, 1, 1, 1, 1, 1])
+  expect(grouped(errors, false)[0]).toEqual(['Error: the upstream answered …', 100])
+})
+
+test('neither a small group nor one with a count takes a variant', () => {
+  expect(grouped([...times(9, (n) => `no user u${n}x`), 'no user abc'])).toHaveLength(2)
+  expect(grouped([...times(50, (n) => `retried ${100 + n} times`), 'retried many times'])).toHaveLength(2)
+})
+
+test('a group selects no variant that another has counted, or that is too frequent to be listed', () => {
+  const copies = [...times(15, (n) => `copy file${n} to backup`), ...times(12, (n) => `copy report to disk${n}`)]
+  expect(grouped([...copies, 'copy report to backup', 'copy report to shelf']).map(([, count]) => count)).toEqual([16, 13])
+  const pairs = times(2400, (n) => `no user ${idOf(n >> 1, 6).replace(/\d/g, 'x')}`)
+  expect(grouped([...times(50, (n) => `no user user${n}`), 'no user nobody', ...pairs])[0]).toEqual(['no user …', 51])
 })
 
 describe('the service', () => {

@@ -82,10 +82,10 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
   const listed = [QUEUE, new Argument('<state>').choices(STATES)]
   add('jobs', "list a queue's jobs in one state", listed, async (options, queue, state) => {
     const { limit, tenant, error, group, after, full, json } = options
-    const { pattern, except } = (group === undefined ? undefined : await groupNamed(queue, options, opening)) ?? {}
+    const { pattern, variants } = (group === undefined ? undefined : await groupNamed(queue, options, opening)) ?? {}
     if (group !== undefined && pattern === undefined) return failed({ queue, group }, noMatch(queue, options))
     const lengthMax = full || json ? UNLIMITED_LENGTH : undefined
-    const input = { queue, state, limit, tenant, error, pattern, except, after, lengthMax } as InputOf<'jobPage'>
+    const input = { queue, state, limit, tenant, error, pattern, variants, after, lengthMax } as InputOf<'jobPage'>
     const { count: all, jobs, next } = await perform('jobPage', input, options, opening)
     const listed = all === undefined ? `${state[0].toUpperCase()}${state.slice(1)} jobs` : counted(all, `${state} job`)
     const more = `Only ${count(jobs.length)} are shown; raise --limit, or get the next page with --after ${next}`
@@ -109,7 +109,7 @@ export function addQueue(program: Command, context: CommandContext, action: Comm
     const flags = `${tenant === undefined ? '' : ' --tenant TENANT'}${placeFlags(options)}`
     const hint = `Fix the cause, then run 'walrus queue retry ${queue} --group GROUP${flags}', or use --all`
     return {
-      json: { queue, tenant, ...failures },
+      json: { queue, tenant, ...failures, groups: failures.groups.map(({ variants: _variants, ...group }) => group) },
       lines: [
         `${counted(all, 'failed job')}${ofTenant(options)} in ${queue}`,
         ...failuresLines(failures, limit!, stdout),
@@ -232,10 +232,10 @@ async function groupNamed(
   queue: string,
   options: Options,
   opening: OpenLogOptions,
-): Promise<{ pattern: string; except: string[] | undefined; end: number; countedAt: number } | undefined> {
+): Promise<{ pattern: string; variants: number[] | undefined; end: number; countedAt: number } | undefined> {
   const { groups, end, countedAt } = await perform('failures', { queue, tenant: options.tenant }, options, opening)
   const named = groups.find(({ key }) => key === options.group)
-  return named && { pattern: named.pattern, except: named.except, end, countedAt }
+  return named && { pattern: named.pattern, variants: named.variants, end, countedAt }
 }
 
 const chosenOf = ({ delayed }: Options): string => (delayed ? 'delayed job' : 'failed job')

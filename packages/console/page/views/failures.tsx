@@ -51,7 +51,7 @@ async function planRetry(choice: Choice): Promise<Plan> {
   const chosen = groups.filter((group) => pattern === undefined || group.pattern === pattern)
   const jobs = pattern === undefined ? all : (chosen[0]?.count ?? 0)
   if (jobs === 0) return { effect: 'No such job is failed any more.' }
-  const except = pattern === undefined ? undefined : chosen[0].except
+  const variants = pattern === undefined ? undefined : chosen[0].variants
   const shown = chosen.slice(0, GROUPS_SHOWN)
   const others = shown.reduce((left, group) => left - group.count, jobs)
   return {
@@ -80,7 +80,7 @@ async function planRetry(choice: Choice): Promise<Plan> {
     ),
     // `end` and `countedAt` limit the action to the jobs in the preview.
     run: async () =>
-      `Retried ${counted((await call('retryJobs', { ...choice, except, end, countedAt })).retried, 'job')}.`,
+      `Retried ${counted((await call('retryJobs', { ...choice, variants, end, countedAt })).retried, 'job')}.`,
   }
 }
 

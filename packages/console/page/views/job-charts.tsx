@@ -97,7 +97,7 @@ function Charts({ history, span }: { history: History; span: Span }): JSX.Elemen
       <div class="charts">
         <figure>
           <figcaption>
-            Jobs per {step}
+            Jobs per {step}, and in total
             <Legend series={COUNTS} figures={[all.done, all.retried, all.failed].map(count)} />
           </figcaption>
           <Plot {...shared} title="Finished jobs" series={COUNTS} data={counts} format={compact} isWhole />
@@ -124,8 +124,7 @@ function Charts({ history, span }: { history: History; span: Span }): JSX.Elemen
       </div>
       {sinceMs > nowMs - spanMs && (
         <Note>
-          The counts begin at {timeText(sinceMs).slice(0, 16)} {zoneName()}, when the queue's service started. The
-          shaded time before that is unknown.
+          The counts begin at {timeText(sinceMs).slice(0, 16)} {zoneName()}, when the queue's service started. The shaded time before that has only the jobs that were still kept then, and no retries.
         </Note>
       )}
     </>

@@ -1,7 +1,7 @@
 // The queues at a glance, for the overview and their list.
 
 import type { JSX } from 'preact'
-import { needsAttention } from '../attention.js'
+import { urgencyOf } from '../attention.js'
 import { count, counted, duration } from '../format.js'
 import type { TopicSummary } from '../live.js'
 import { Badge, Card, type Figure, Sorted, Table } from '../parts.js'
@@ -61,16 +61,18 @@ export function queueFigures(topics: TopicSummary[], total: (value: number) => s
   ]
 }
 
-/** The jobs that a queue has finished lately, or has yet to. */
-const workOf = ({ queue }: TopicSummary): number =>
-  queue ? (queue.lastHour?.done ?? 0) + (queue.lastHour?.failed ?? 0) + queue.counts.running + queue.counts.waiting : 0
+/** The attempts that a queue has made lately, or has yet to make. */
+function workOf({ queue }: TopicSummary): number {
+  const { done = 0, failed = 0, retried = 0 } = queue?.lastHour ?? {}
+  return done + failed + retried + (queue ? queue.counts.running + queue.counts.waiting : 0)
+}
 
 export function BusiestQueues({ topics }: { topics: TopicSummary[] }): JSX.Element {
-  const troubled = new Set(topics.filter(needsAttention))
+  const urgencies = new Map(topics.map((topic) => [topic, urgencyOf(topic)]))
   const shown = topics
-    .toSorted((one, other) => Number(troubled.has(other)) - Number(troubled.has(one)) || workOf(other) - workOf(one))
+    .toSorted((one, other) => urgencies.get(other)! - urgencies.get(one)! || workOf(other) - workOf(one))
     .slice(0, QUEUES_SHOWN)
-  const head = ['*Queue', '#Waiting', '#Running', '#Done in the last hour', '#Failed', '#Longest wait', '#Workers']
+  const head = ['*Queue', '#Waiting', '#Delayed', '#Running', '#Done in the last hour', '#Failed', '#Longest wait', '#Workers']
   return (
     <Card
       title="Queues"
@@ -92,6 +94,7 @@ export function BusiestQueues({ topics }: { topics: TopicSummary[] }): JSX.Eleme
           return [
             nameCell(topic),
             countCell(queue.counts.waiting),
+            countCell(queue.counts.delayed),
             countCell(queue.counts.running),
             queue.lastHour ? countCell(queue.lastHour.done) : '?',
             failedCell(queue),

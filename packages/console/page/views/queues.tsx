@@ -293,7 +293,7 @@ function Jobs(listing: Listing): JSX.Element {
               hasErrors(state) ? '*Error and input' : '*Input',
               '',
             ]}
-            empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}${error === undefined ? '' : 'with this error '}is ${state}.`}
+            empty={`No ${ends.length > 0 ? 'further ' : ''}job ${tenant === undefined ? '' : 'of this tenant '}is ${state}${error === undefined ? '' : ' with this error'}.`}
             rows={jobs.map((job) => [
               <JobLink key="id" topic={topic} text={job.id} />,
               ...(hasTenants
@@ -427,10 +427,14 @@ export function QueueView({ topic = '', state: given = '', tenant, error: search
               <Failure error={{ message: 'The disk is full, so adds are refused. Free some space, or clear jobs.' }} />
             )}
             {queue.isFull && <Failure error={{ message: `The index is full. ${FULL}` }} />}
+            {queue.workers?.some(({ blockedSeconds }) => blockedSeconds) && (
+              <Failure error={{ message: 'A worker is blocked. The list of workers, below, names its process.' }} />
+            )}
             <Figures
               figures={[
                 ['Waiting', count(queue.counts.waiting)],
                 ['Longest wait', queue.counts.waiting > 0 ? duration(queue.waitingSeconds) : '–'],
+                ['Delayed', count(queue.counts.delayed)],
                 ['Running', count(queue.counts.running)],
                 ['Failed', count(queue.counts.failed), queue.counts.failed > 0 && 'bad'],
               ]}

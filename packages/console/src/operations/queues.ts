@@ -43,9 +43,9 @@ interface DescribedWorker {
 /** A queue's attempts by minute. Its service has been counting since `sinceMs`. */
 type JobHistory = NonNullable<Awaited<ReturnType<JobQueue['status']>>['recent']> & { nowMs: number }
 
-export interface QueueDescription extends Omit<QueueStats, 'workers' | 'attempts'> {
-  /** The jobs that have finished in the last hour, or since the queue's service started. Omitted by a read-only log. */
-  lastHour?: { done: number; failed: number } | undefined
+export interface QueueDescription extends Omit<QueueStats, 'workers' | 'blockedWorkers' | 'attempts'> {
+  /** The attempts of the last hour. From before the start of the queue's service, it has only the jobs that were kept. Omitted by a read-only log. */
+  lastHour?: { done: number; failed: number; retried: number } | undefined
   /** A limit that is not set is omitted. */
   limits: Pick<QueueOptions, Limit>
   /** Omitted by a read-only log, which cannot see them. */
@@ -53,8 +53,6 @@ export interface QueueDescription extends Omit<QueueStats, 'workers' | 'attempts
   oldestRunning?: RunningJob | undefined
   /** The longest duration among the last 100 done jobs. Omitted if none is known. */
   usualSeconds?: number | undefined
-  /** Whether adds are refused, because the disk is full. A read-only log does not know. */
-  isDiskFull?: boolean | undefined
   /** The jobs that were added below this offset are counted. */
   end: number
   /** When they were counted, on the service's clock. */
@@ -66,8 +64,8 @@ interface ErrorGroup {
   /** A hash of `pattern`, which is safe to type into a shell. */
   key: string
   pattern: string
-  /** Set if the group includes errors with an id that has no digit. It lists the like patterns that the group does not include. */
-  except?: string[] | undefined
+  /** Selects its errors whose ids have no digit, together with `pattern`. */
+  variants?: number[] | undefined
   count: number
   firstAt: number
   lastAt: number
@@ -90,7 +88,7 @@ const LOOK = { prefersWriter: true } as const
 const CHANGE = { isAction: true } as const
 const JOB = { queue: text, id: text }
 /** From an `ErrorGroup`. */
-const GROUP = { pattern: optionalText, except: z.array(text).optional() }
+const GROUP = { pattern: optionalText, variants: z.array(whole).optional() }
 const CLEARABLE = ['waiting', 'delayed', 'done', 'failed', 'cancelled'] as const
 /** Each may replay its log. */
 const QUEUES_AT_ONCE = 8
@@ -114,8 +112,8 @@ const listJobs = operation(
     ...{ after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
   },
   async ({ walrus, signal, decode }, { queue: name, state, limit, after, lengthMax, isBrief, ...choice }) => {
-    const { tenant, error, pattern: group, except } = choice
-    const options = { signal, tenant, error, group, except }
+    const { tenant, error, pattern: group, variants } = choice
+    const options = { signal, tenant, error, group, variants }
     const queue = await existingQueue(walrus, name)
     const jobs: ShownJob[] = []
     let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
@@ -196,11 +194,11 @@ export const QUEUE_OPERATIONS = {
   retryJobs: operation(
     CHANGE,
     { queue: text, ...GROUP, tenant: optionalText, end: whole, countedAt: z.number() },
-    async ({ walrus, signal }, { queue: name, pattern: group, except, tenant, end, countedAt }) => {
+    async ({ walrus, signal }, { queue: name, pattern: group, variants, tenant, end, countedAt }) => {
       const queue = await existingQueue(walrus, name)
       return {
         retried: await queue
-          .retryCounted({ group, except, tenant }, end, countedAt, { signal })
+          .retryCounted({ group, variants, tenant }, end, countedAt, { signal })
           .catch(explainOldService),
       }
     },
@@ -276,9 +274,9 @@ async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: A
   const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant }).catch(explainOldService)
   return {
     count: groups.reduce((sum, { count }) => sum + count, others),
-    groups: groups.map(({ group, except, count, firstMs, lastMs, id, error }) => ({
+    groups: groups.map(({ group, variants, count, firstMs, lastMs, id, error }) => ({
       key: createHash('sha256').update(group).digest('hex').slice(0, 10),
-      ...{ pattern: group, except, count, firstAt: firstMs, lastAt: lastMs, example: { id, error: cutError(error) } },
+      ...{ pattern: group, variants, count, firstAt: firstMs, lastAt: lastMs, example: { id, error: cutError(error) } },
     })),
     ...{ others, end: seen, countedAt: nowMs },
   }
@@ -286,9 +284,10 @@ async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: A
 
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
   const status = await queue.status({ signal, recentMs: HOUR_MS, probes: true })
-  const { attempts: _attempts, ...stats } = status.stats
-  const { recent, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs, isDiskFull } = status
+  const { attempts: _attempts, blockedWorkers: _blocked, ...stats } = status.stats
+  const { recent, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs } = status
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
+  const sumOf = (field: 'done' | 'failed' | 'retried'): number => recent!.minutes.reduce((sum, minute) => sum + minute[field], 0)
   const usualSeconds = typeof usualMs === 'number' ? usualMs / 1000 : undefined
   const seconds = oldest ? Math.max((nowMs ?? Date.now()) - oldest.startedMs, 0) / 1000 : 0
   const secondsMax =
@@ -297,10 +296,7 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
       : Math.max(OVERLONG_FACTOR * usualSeconds, OVERLONG_SECONDS_MIN)
   return {
     ...stats,
-    lastHour: recent?.minutes.reduce(
-      (sum, { done, failed }) => ({ done: sum.done + done, failed: sum.failed + failed }),
-      { done: 0, failed: 0 },
-    ),
+    lastHour: recent && { done: sumOf('done'), failed: sumOf('failed'), retried: sumOf('retried') },
     limits: Object.fromEntries(Object.entries(settings).filter(([, limit]) => Number.isFinite(limit))),
     workers: walrus.isReadOnly
       ? undefined
@@ -319,7 +315,6 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
         }
       : undefined,
     usualSeconds,
-    isDiskFull,
     end: seen,
     countedAt: nowMs && Math.floor(nowMs),
   }

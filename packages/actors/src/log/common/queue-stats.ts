@@ -30,11 +30,11 @@ interface QueueMetric {
   of(stats: QueueStats): { value: number; labels: Record<string, string>; suffix?: HistogramSuffix }[]
 }
 
-const gauge = (name: string, help: string, field: 'waitingSeconds' | 'workers' | 'isPaused'): QueueMetric => ({
+const gauge = (name: string, help: string, field: 'waitingSeconds' | 'workers' | 'blockedWorkers' | 'isPaused' | 'isDiskFull'): QueueMetric => ({
   name,
   help,
   type: 'gauge',
-  of: (stats) => [{ value: Number(stats[field]), labels: { queue: stats.queue } }],
+  of: (stats) => [{ value: Number(stats[field] ?? 0), labels: { queue: stats.queue } }],
 })
 
 const histogram = (name: string, help: string, field: 'waited' | 'ran'): QueueMetric => ({
@@ -64,6 +64,8 @@ export const QUEUE_METRICS: readonly QueueMetric[] = [
   },
   gauge('walrus_queue_waiting_seconds', 'Age of the oldest waiting job', 'waitingSeconds'),
   gauge('walrus_queue_workers', 'Workers in all processes', 'workers'),
+  gauge('walrus_queue_blocked_workers', 'Workers that have not answered for 5 seconds', 'blockedWorkers'),
+  gauge('walrus_queue_disk_full', '1 if adds are refused, because the disk is full', 'isDiskFull'),
   gauge('walrus_queue_paused', '1 if the queue is paused', 'isPaused'),
   {
     name: 'walrus_queue_index_ratio',
@@ -117,6 +119,8 @@ export function queueStatsOf(queue: string, status: SentStatus, ownMs: number): 
     isPaused: status.isPaused,
     isFull: status.isFull,
     workers: status.workers.length,
+    blockedWorkers: status.workers.filter(({ blockedMs }) => blockedMs).length,
+    isDiskFull: status.isDiskFull,
     ...(status.attempts && { attempts: attemptStatsOf(status.attempts) }),
   }
 }

@@ -96,6 +96,10 @@ export interface QueueStats {
   isFull: boolean
   /** The number of workers, in all processes. */
   workers: number
+  /** How many of them have not answered for at least 5 s, because their threads are blocked. */
+  blockedWorkers?: number | undefined
+  /** Whether adds are refused, because the disk is full. A read-only log does not know. */
+  isDiskFull?: boolean | undefined
   /** The attempts that have ended, in all processes. Omitted while the queue's service runs 0.8.0 or earlier. */
   attempts?: AttemptStats | undefined
 }

@@ -4,8 +4,8 @@ import { type Channel, channel } from 'node:diagnostics_channel'
 import type { AttemptOutcome } from '../common/queue.js'
 
 /**
- * The message of the diagnostics channel `walrus-log:job:attempt`. A worker publishes one whenever a call of its handler has ended, before the
- * outcome is stored. Subscribe in the thread that calls `work`.
+ * The message of the diagnostics channel `walrus-log:job:attempt`. A worker publishes one as soon as it has an attempt's outcome, before
+ * that is stored. Subscribe in the thread that calls `work`.
  *
  * @example
  * ```js
@@ -29,7 +29,7 @@ export interface JobAttempt {
   outcome: Exclude<AttemptOutcome, 'crashed'>
   /** How long it took in the worker, in milliseconds. It is 0 if the job has failed without a call, as after its fifth crash. */
   durationMs: number
-  /** What was thrown, if the outcome is `'failed'` or `'retried'`. */
+  /** What was thrown, if the outcome is `'failed'` or `'retried'`. From a job's own thread, it is a copy without its class. */
   error?: unknown
   /** The milliseconds until the job is due again, if the outcome is `'retried'` or `'postponed'`. */
   delayMs?: number | undefined

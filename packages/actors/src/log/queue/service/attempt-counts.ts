@@ -6,55 +6,93 @@ import {
   type AttemptOutcome,
   type AttemptTotals,
   type JobMinute,
+  REQUEST_JOBS_MAX,
   type RecentJobs,
+  TIMED_OUT,
 } from '../../common/queue.js'
+import { DONE, FAILED, type JobTable, TIME_MS } from './job-table.js'
 import { TOTAL_REPEATED_CRASHES } from './queue-format.js'
 
 const MINUTE_MS = 60_000
+const DAY_MS = 86_400_000
 /** A day, and the minute that has begun. */
-const MINUTES_MAX = 24 * 60 + 1
+const MINUTES_MAX = DAY_MS / MINUTE_MS + 1
+
+/** A job that has returned from its worker, and so keeps the time at which it had first become ready. */
+interface Returned {
+  /** The part of the time since then in which it has run, or which an earlier attempt has counted. */
+  excusedMs: number
+  /** For how long it has blocked its thread, if the next worker has yet to fail that attempt. */
+  blockedMs: number | undefined
+}
 
 /**
- * Each entry stores `totals` together with the outcomes that they count, so a successor counts every attempt exactly once. The counts by minute are
- * only in this service's memory.
+ * Each entry stores `totals` together with the outcomes that they count, so a successor counts every attempt exactly once. The rest is only in this
+ * service's memory.
  */
 export class AttemptCounts {
   readonly totals: AttemptTotals
-  /** In the order in which they were created, which after a step of the clock is not that of their times. */
   readonly #minutes = new Map<number, JobMinute>()
   #current: JobMinute | undefined
   readonly #sinceMs: number
+  /** By job. The oldest are forgotten, because some never start again. */
+  readonly #returned = new Map<number, Returned>()
 
-  constructor(stored: AttemptTotals | undefined, nowMs: number) {
+  /** The minutes before `nowMs` are filled from the finished jobs that the table still has. */
+  constructor(stored: AttemptTotals | undefined, table: JobTable, nowMs: number) {
     this.totals = copyOfTotals(stored ?? [[], [], [], 0])
     this.#sinceMs = nowMs
+    for (let slot = 0; slot < table.slotsEnd; slot++) {
+      const state = table.stateOf(slot)
+      if (state !== DONE && state !== FAILED) continue
+      const timeMs = table.double(slot, TIME_MS)
+      if (timeMs > nowMs - DAY_MS && timeMs <= nowMs)
+        this.#countFinished(state === DONE, table.durationMsOf(slot) ?? 0, timeMs)
+    }
   }
 
-  /** `crashes` is the job's number of crashes in a row, including this one. */
-  count(outcome: AttemptOutcome, waitedMs: number, ranMs: number, crashes: number, nowMs: number): void {
+  /** `readyMs` is the time from when the job became ready until its start. `crashes` is its stored count, including this attempt. */
+  count(job: number, outcome: AttemptOutcome, readyMs: number, leasedMs: number, crashes: number, nowMs: number): void {
+    const returned = this.#returned.size === 0 ? undefined : this.#returned.get(job)
+    if (returned !== undefined) this.#returned.delete(job)
+    const excusedMs = returned?.excusedMs ?? 0
+    const isCulprit = outcome === 'released' && crashes >= TIMED_OUT && returned?.blockedMs === undefined
+    if (outcome === 'released' || outcome === 'crashed') {
+      const blockedMs = isCulprit ? leasedMs : returned?.blockedMs
+      this.#returned.set(job, { excusedMs: leasedMs + (outcome === 'crashed' ? readyMs : excusedMs), blockedMs })
+      if (this.#returned.size > REQUEST_JOBS_MAX) this.#returned.delete(this.#returned.keys().next().value!)
+    }
+    // Its attempt is counted once a worker has decided whether another follows.
+    if (isCulprit) return
     const { totals } = this
     const { 0: outcomes, 1: waited, 2: ran } = totals
     add(outcomes, ATTEMPT_OUTCOMES.indexOf(outcome), 1)
     // Such a job may never have reached its handler.
     if (outcome === 'released') return
-    observe(waited, waitedMs)
+    const ranMs = returned?.blockedMs ?? leasedMs
+    observe(waited, Math.max(readyMs - excusedMs, 0))
     observe(ran, ranMs)
-    if (outcome === 'crashed' && crashes > 1) totals[TOTAL_REPEATED_CRASHES]++
-    if (outcome !== 'done' && outcome !== 'failed' && outcome !== 'retried') return
-    const minute = this.#minuteAt(nowMs)
-    if (outcome === 'retried') return void minute.retried++
-    if (outcome === 'done') minute.done++
+    if (outcome === 'crashed' && crashes > 1 && crashes < TIMED_OUT) totals[TOTAL_REPEATED_CRASHES]++
+    if (outcome === 'retried') this.#minuteAt(nowMs).retried++
+    else if (outcome === 'done' || outcome === 'failed') this.#countFinished(outcome === 'done', ranMs, nowMs)
+  }
+
+  #countFinished(isDone: boolean, ranMs: number, timeMs: number): void {
+    const minute = this.#minuteAt(timeMs)
+    if (isDone) minute.done++
     else minute.failed++
     minute.ranMs += ranMs
     minute.longestMs = Math.max(minute.longestMs, ranMs)
   }
 
-  #minuteAt(nowMs: number): JobMinute {
-    const startMs = Math.floor(nowMs / MINUTE_MS) * MINUTE_MS
+  #minuteAt(timeMs: number): JobMinute {
+    const startMs = Math.floor(timeMs / MINUTE_MS) * MINUTE_MS
     if (this.#current?.startMs === startMs) return this.#current
     const minutes = this.#minutes
     this.#current = minutes.get(startMs) ?? { startMs, done: 0, failed: 0, retried: 0, ranMs: 0, longestMs: 0 }
-    if (minutes.set(startMs, this.#current).size > MINUTES_MAX) minutes.delete(minutes.keys().next().value!)
+    // After a step of the clock, some may be in the future.
+    if (minutes.set(startMs, this.#current).size > MINUTES_MAX)
+      for (const other of minutes.keys()) if (other > startMs || other < startMs - DAY_MS) minutes.delete(other)
     return this.#current
   }
 

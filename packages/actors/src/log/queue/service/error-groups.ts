@@ -1,62 +1,72 @@
 // Which errors of jobs are alike, and which a filter selects. Pure.
 
-import type { FailureFilter, FailureGroup, JobNote } from '../../common/queue.js'
+import { type FailureFilter, type FailureGroup, type JobNote, VARIANTS_MAX } from '../../common/queue.js'
+import { hashOfId } from './job-table.js'
 import { NOTE_ERROR } from './queue-format.js'
 
 const GROUP_LENGTH_MAX = 200
 /** Precedes a status of HTTP or SMTP. */
 const STATUS =
   /(?:^\w*Error|\b(?:HTTP|SMTP|status|code|answered|replied|responded|returned|with)):? (?=[45]\d\d(?![\w@-]|\.\d))/
+/** What else tells a cause, although it has a digit: the error's name, a status in brackets or in JSON, and an exit code. */
+const TELLING =
+  /^[A-Z]\w*(?:Error|Exception):|(?<=\()[45]\d\d\)|(?<=(?:status|code)"):[45]\d\d\b|(?<=\bexit(?:ed with)? (?:code|status) )\d{1,3}\b(?!\S*\d)/
 /** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
-const PARTICULAR = new RegExp(`(?<![^\\s"'(=])(?<!${STATUS.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`, 'gi')
-/** Splits a pattern into its words, at the even indexes, and what lies between them. */
-const BETWEEN_WORDS = /([\s"'()=,;]+)/
-/** A word that may be an id which happens to have no digit. A code such as `ECONNRESET` or `NO_QUORUM` is none. */
-const MAYBE_ID = /^(?!E[A-Z]+\W*$|[A-Z]+_[A-Z_]+\W*$)\D{4,}$/
-/** A pattern with fewer words, such as `Error: …`, says too little to have variants. */
-const WORDS_MIN = 3
-/** A variant joins a group if it has one job, or at most this share of the group's. A more frequent word is no random id. */
-const VARIANT_SHARE_MAX = 0.01
-/** How many of the largest groups may take variants. */
+const PARTICULAR = new RegExp(
+  `(?<![^\\s"'(=])(?<!${STATUS.source})(?!${TELLING.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`,
+  'gi',
+)
+/** A first line such as `Error: ` or `ZodError: [`, after which the message begins. */
+const BARE_NAME = /^[\w$]*:?\W*$/
+
+/** What `PARTICULAR` would take if the word had a digit. */
+const WORD = /[^\s"'(),;]*/y
+/** A code such as `ECONNRESET` or `NO_QUORUM`. */
+const CODE = /^(?:E[A-Z]+|[A-Z]+_[A-Z_]+)\W*$/
+/** A count or a status, whose place no id takes. */
+const SHORT_NUMBER = /^\W*\d{1,5}\W*$/
+/** The ids of one source differ in length by at most this. */
+const ID_LENGTHS_APART_MAX = 2
+/** Only groups of at least this size take variants, and only so many of the largest. */
+const TAKING_JOBS_MIN = 10
 const TAKING_GROUPS_MAX = 100
+/** A variant has one job, or at most this share of its group's. A more frequent word is no random id. */
+const VARIANT_SHARE_MAX = 0.01
 /** The limits on the groups that are collected, with errors of this length, and on those that are left once variants have joined theirs. */
 const COLLECTED_MAX = 10_000
 const EXAMPLE_LENGTH_MAX = 1000
-const FAILURE_GROUPS_MAX = 1000
+const GROUPS_MAX = 1000
 
 export const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[NOTE_ERROR] : 'the error is damaged')
 
+function headlineOf(error: string): string {
+  const start = error.slice(0, GROUP_LENGTH_MAX)
+  const [line] = start.split('\n', 1)
+  return line.length < start.length && BARE_NAME.test(line) ? start.replace(/\s+/g, ' ') : line
+}
+
 /** What errors of the same kind have in common. */
-export function groupOf(error: string): string {
-  const [line] = error.slice(0, GROUP_LENGTH_MAX).split('\n', 1)
-  return line
+export const groupOf = (error: string): string =>
+  headlineOf(error)
     .replace(PARTICULAR, '…')
     .replace(/…(?: …)+/g, '…')
     .toWellFormed()
-}
 
-/** Whether a pattern differs from another only by words without a digit where that has `…`. Both are split at `BETWEEN_WORDS`. */
-function isVariant(words: readonly string[], of: readonly string[]): boolean {
-  let at = 0
-  for (const [index, wanted] of of.entries()) {
-    const word = words[at++]
-    if (word !== wanted && !(wanted === '…' && MAYBE_ID.test(word ?? ''))) return false
-    if (wanted !== '…') continue
-    // One `…` also stands for several particulars in a row.
-    const next = (): string => (words[at] === ' ' ? words[at + 1] : '')
-    if (word === '…' && MAYBE_ID.test(next()) && next() !== of[index + 2]) at += 2
-    if (next() === '…') at += 2
-  }
-  return at === words.length
+/** 48 bits of a hash, because a list of the patterns themselves would not fit into a request. */
+function variantOf(group: string): number {
+  const [first, second] = hashOfId(group)
+  return (first >>> 0) * 0x1_0000 + (second >>> 16)
 }
 
 /** Ignores the filter's tenant. */
-export function isSelected(note: JobNote, { error, group, except }: FailureFilter): boolean {
-  if (error != null && !(Array.isArray(note) && note[NOTE_ERROR].includes(error))) return false
-  if (group == null) return true
-  const own = groupOf(errorOf(note))
-  if (own === group || except == null) return own === group
-  return isVariant(own.split(BETWEEN_WORDS), group.split(BETWEEN_WORDS)) && !except.includes(own)
+export function selectorOf({ error, group, variants }: FailureFilter): (note: JobNote) => boolean {
+  const others = variants && new Set(variants)
+  return (note) => {
+    if (error != null && !(Array.isArray(note) && note[NOTE_ERROR].includes(error))) return false
+    if (group == null) return true
+    const own = groupOf(errorOf(note))
+    return own === group || others?.has(variantOf(own)) === true
+  }
 }
 
 /** Adds the part to its group. Returns false if there is no such group yet. */
@@ -72,54 +82,90 @@ function merge(group: FailureGroup, part: FailureGroup): void {
   group.lastMs = Math.max(group.lastMs, part.lastMs)
 }
 
+/** A group's example, as its particulars and the texts before, between and after them. */
+interface Template {
+  group: FailureGroup
+  particulars: string[]
+  texts: string[]
+}
+
+function templateOf(group: FailureGroup): Template {
+  const line = headlineOf(group.error)
+  return { group, particulars: line.match(PARTICULAR) ?? [], texts: line.split(PARTICULAR) }
+}
+
+/** Whether a line, with `…` for its particulars, differs from the template only by words that may be ids without a digit. */
+function isVariant(line: string, { particulars, texts }: Template): boolean {
+  let at = 0
+  for (const [index, particular] of particulars.entries()) {
+    if (!line.startsWith(texts[index], at)) return false
+    WORD.lastIndex = at + texts[index].length
+    const [word] = WORD.exec(line)!
+    at = WORD.lastIndex
+    if (word === '…') continue
+    const isAsLong = word.length > 0 && Math.abs(word.length - particular.length) <= ID_LENGTHS_APART_MAX
+    if (!isAsLong || CODE.test(word) || SHORT_NUMBER.test(particular)) return false
+  }
+  return line.slice(at) === texts.at(-1)
+}
+
 const largestFirst = (groups: Iterable<FailureGroup>): FailureGroup[] =>
   [...groups].sort((one, other) => other.count - one.count)
 
 /**
- * Joins the pages of `groupFailures`. No rule can tell a random id without a digit from a word. But the other errors of its cause have `…` in its
- * place, so a rare variant of a group joins that group.
+ * Joins the pages of `groupFailures`. No rule can tell a random id without a digit from a word. But the other errors of its cause have an id of
+ * that length in its place, so a rare *variant* of a group joins that group.
+ *
+ * Invariant: a group's `count` is that of the jobs which its `group` and `variants` select.
  */
 export class FailureGroups {
   readonly #groups = new Map<string, FailureGroup>()
+  /** By variant: the group that it has joined. */
+  readonly #joined = new Map<number, FailureGroup>()
   /** Chosen when they are first needed. */
-  #taking: [group: FailureGroup, words: string[]][] | undefined
+  #templates: Template[] | undefined
   #others = 0
+
+  /** A service up to 0.8.0 cannot select variants. */
+  constructor(hasVariants: boolean) {
+    if (!hasVariants) this.#templates = []
+  }
 
   add(part: FailureGroup): void {
     if (maybeMerge(this.#groups, part)) return
     // A slice would keep the whole error alive.
     const error = Buffer.from(part.error.slice(0, EXAMPLE_LENGTH_MAX)).toString()
     if (this.#groups.size < COLLECTED_MAX) this.#groups.set(part.group, { ...part, error })
-    else if (!this.#maybeJoin(part)) this.#others += part.count
+    // Its other pages are unknown, so it joins however frequent it is.
+    else if (!this.#maybeJoin(part, () => true)) this.#others += part.count
   }
 
-  #maybeJoin(part: FailureGroup): boolean {
-    this.#taking ??= largestFirst(this.#groups.values())
-      .filter(({ group }) => group.includes('…') && group.match(/[^\s…]+/g)?.[WORDS_MIN - 1] !== undefined)
+  #maybeJoin(part: FailureGroup, isRareIn: (group: FailureGroup) => boolean): boolean {
+    this.#templates ??= largestFirst(this.#groups.values())
+      .filter(({ group, count }) => count >= TAKING_JOBS_MIN && group.includes('…'))
       .slice(0, TAKING_GROUPS_MAX)
-      .map((group) => [group, group.group.split(BETWEEN_WORDS)])
-    const words = part.group.split(BETWEEN_WORDS)
-    const isRare = ({ count }: FailureGroup): boolean => part.count <= Math.max(1, VARIANT_SHARE_MAX * count)
-    const [group] =
-      this.#taking.find(
-        ([group, of]) => group !== part && this.#groups.has(group.group) && isRare(group) && isVariant(words, of),
-      ) ?? []
-    if (group === undefined) return false
-    merge(group, part)
-    group.except = []
-    return true
+      .map(templateOf)
+    if (this.#templates.length === 0 || this.#templates.some(({ group }) => group === part)) return false
+    const [line, variant] = [headlineOf(part.error).replace(PARTICULAR, '…'), variantOf(part.group)]
+    let group = this.#joined.get(variant)
+    if (group === undefined && this.#joined.size < VARIANTS_MAX) {
+      group = this.#templates.find((template) => isRareIn(template.group) && isVariant(line, template))?.group
+      if (group === undefined) return false
+      this.#joined.set(variant, group)
+      group.variants ??= []
+      group.variants.push(variant)
+    }
+    if (group !== undefined) merge(group, part)
+    return group !== undefined
   }
 
   /** The largest group is first. `others` counts the jobs for which there were too many groups. */
   finish(): { groups: FailureGroup[]; others: number } {
-    for (const part of largestFirst(this.#groups.values()).reverse())
-      if (part.except === undefined && this.#maybeJoin(part)) this.#groups.delete(part.group)
-    const groups = largestFirst(this.#groups.values())
-    const others = groups.splice(FAILURE_GROUPS_MAX).reduce((sum, { count }) => sum + count, this.#others)
-    for (const [group, of] of this.#taking ?? [])
-      group.except &&= groups.flatMap((other) =>
-        other !== group && isVariant(other.group.split(BETWEEN_WORDS), of) ? other.group : [],
-      )
-    return { groups, others }
+    const groups = largestFirst(
+      [...this.#groups.values()].filter(
+        (part) => !this.#maybeJoin(part, ({ count }) => part.count <= Math.max(1, VARIANT_SHARE_MAX * count)),
+      ),
+    )
+    return { groups, others: groups.splice(GROUPS_MAX).reduce((sum, { count }) => sum + count, this.#others) }
   }
 }

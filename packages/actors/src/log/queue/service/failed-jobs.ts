@@ -1,7 +1,7 @@
 // Groups and selects failed jobs, a page at a time, so that the queue does not stall.
 
 import type { FailureGroup, QueueAnswer, QueueOperation } from '../../common/queue.js'
-import { errorOf, groupOf, isSelected, maybeMerge } from './error-groups.js'
+import { errorOf, groupOf, maybeMerge, selectorOf } from './error-groups.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
 import { JOB_ID } from './queue-format.js'
@@ -52,7 +52,8 @@ export async function retryablePage(
   let slots = page.filter(hadFailed)
   if (error != null || group != null) {
     const notes = await lookup.notesOf(table, slots)
-    slots = slots.filter((_, at) => isSelected(notes[at], request))
+    const isSelected = selectorOf(request)
+    slots = slots.filter((_, at) => isSelected(notes[at]))
   }
   return { slots, after: endOf(table, page) }
 }
