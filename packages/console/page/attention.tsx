@@ -56,7 +56,7 @@ export const needsAttention = (topic: TopicSummary): boolean => !ofTopic(topic, 
 
 /** 2 if the topic has an urgent problem, 1 if it has another, and otherwise 0. */
 export const urgencyOf = (topic: TopicSummary): number =>
-  Math.max(0, ...Array.from(ofTopic(topic, false), ({ tone }) => (tone === 'bad' ? 2 : 1)))
+  [...ofTopic(topic, false)].reduce((most, { tone }) => Math.max(most, tone === 'bad' ? 2 : 1), 0)
 
 export const groupNeedsAttention = (group: GroupSummary): boolean => !ofGroup('', group, false).next().done
 

@@ -516,10 +516,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     const worker = { id: 1, host: 'web-1', pid: 7, parallel: 1, running: 0 }
     changeStatus(await walrus.queue('mails'), () => ({ workers: [{ ...worker, blockedMs: 42_000 }, worker] }))
     const page = await open((await openConsole(walrus)).url)
-    await shows(
-      page,
-      /A worker is blocked in process 7 on web-1\s+It has not answered mails for 42 s.*1 of 2 blocked/s,
-    )
+    await shows(page, /A worker is blocked in process 7 on web-1\s+It has not answered mails for 42 s.*1 of 2 blocked/s)
     await visit(page, 'queue?topic=mails')
     await shows(page.getByRole('region', { name: 'Workers' }), /blocked for 42 s.*idle/s)
   })

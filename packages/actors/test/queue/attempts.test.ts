@@ -187,9 +187,6 @@ test('a slow disk makes no worker look blocked, but its own silence does', async
   expect(await blockedMs()).toBeUndefined()
   await taking
   world.delayMs = () => 0
-  for (let second = 0; second < 6; second++) {
-    world.beat()
-    await world.clock.pass(1000)
-  }
+  await world.clock.pass(6000)
   expect(await blockedMs()).toBeGreaterThanOrEqual(5000)
 })

@@ -157,8 +157,19 @@ test.each<[number, (n: number) => string, string]>([
 )
 
 test('a frequent word, a code, a status and a word of another length are causes of their own', () => {
-  const words = ['abcdefgh', 'ECONNRESET', 'NO_QUORUM', '503', 'unauthorized', 'abcdefg1 twice', 'undefined', 'undefined']
-  const errors = [...times(100, (n) => `req_x${100 + n}`), ...words].map((word) => `Error: the upstream answered ${word}`)
+  const words = [
+    'abcdefgh',
+    'ECONNRESET',
+    'NO_QUORUM',
+    '503',
+    'unauthorized',
+    'abcdefg1 twice',
+    'undefined',
+    'undefined',
+  ]
+  const errors = [...times(100, (n) => `req_x${100 + n}`), ...words].map(
+    (word) => `Error: the upstream answered ${word}`,
+  )
   expect(grouped(errors).map(([, count]) => count)).toEqual([101, 2, 1, 1, 1, 1, 1])
   expect(grouped(errors, false)[0]).toEqual(['Error: the upstream answered …', 100])
 })
@@ -170,7 +181,9 @@ test('neither a small group nor one with a count takes a variant', () => {
 
 test('a group selects no variant that another has counted, or that is too frequent to be listed', () => {
   const copies = [...times(15, (n) => `copy file${n} to backup`), ...times(12, (n) => `copy report to disk${n}`)]
-  expect(grouped([...copies, 'copy report to backup', 'copy report to shelf']).map(([, count]) => count)).toEqual([16, 13])
+  expect(grouped([...copies, 'copy report to backup', 'copy report to shelf']).map(([, count]) => count)).toEqual([
+    16, 13,
+  ])
   const pairs = times(2400, (n) => `no user ${idOf(n >> 1, 6).replace(/\d/g, 'x')}`)
   expect(grouped([...times(50, (n) => `no user user${n}`), 'no user nobody', ...pairs])[0]).toEqual(['no user …', 51])
 })

@@ -124,7 +124,8 @@ function Charts({ history, span }: { history: History; span: Span }): JSX.Elemen
       </div>
       {sinceMs > nowMs - spanMs && (
         <Note>
-          The counts begin at {timeText(sinceMs).slice(0, 16)} {zoneName()}, when the queue's service started. The shaded time before that has only the jobs that were still kept then, and no retries.
+          The counts begin at {timeText(sinceMs).slice(0, 16)} {zoneName()}, when the queue's service started. The
+          shaded time before that has only the jobs that were still kept then, and no retries.
         </Note>
       )}
     </>

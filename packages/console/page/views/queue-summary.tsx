@@ -72,7 +72,16 @@ export function BusiestQueues({ topics }: { topics: TopicSummary[] }): JSX.Eleme
   const shown = topics
     .toSorted((one, other) => urgencies.get(other)! - urgencies.get(one)! || workOf(other) - workOf(one))
     .slice(0, QUEUES_SHOWN)
-  const head = ['*Queue', '#Waiting', '#Delayed', '#Running', '#Done in the last hour', '#Failed', '#Longest wait', '#Workers']
+  const head = [
+    '*Queue',
+    '#Waiting',
+    '#Delayed',
+    '#Running',
+    '#Done in the last hour',
+    '#Failed',
+    '#Longest wait',
+    '#Workers',
+  ]
   return (
     <Card
       title="Queues"

@@ -287,7 +287,8 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
   const { attempts: _attempts, blockedWorkers: _blocked, ...stats } = status.stats
   const { recent, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs } = status
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}
-  const sumOf = (field: 'done' | 'failed' | 'retried'): number => recent!.minutes.reduce((sum, minute) => sum + minute[field], 0)
+  const sumOf = (field: 'done' | 'failed' | 'retried'): number =>
+    recent!.minutes.reduce((sum, minute) => sum + minute[field], 0)
   const usualSeconds = typeof usualMs === 'number' ? usualMs / 1000 : undefined
   const seconds = oldest ? Math.max((nowMs ?? Date.now()) - oldest.startedMs, 0) / 1000 : 0
   const secondsMax =

@@ -30,7 +30,11 @@ interface QueueMetric {
   of(stats: QueueStats): { value: number; labels: Record<string, string>; suffix?: HistogramSuffix }[]
 }
 
-const gauge = (name: string, help: string, field: 'waitingSeconds' | 'workers' | 'blockedWorkers' | 'isPaused' | 'isDiskFull'): QueueMetric => ({
+const gauge = (
+  name: string,
+  help: string,
+  field: 'waitingSeconds' | 'workers' | 'blockedWorkers' | 'isPaused' | 'isDiskFull',
+): QueueMetric => ({
   name,
   help,
   type: 'gauge',
