@@ -405,7 +405,7 @@ class KafkaClients implements Load {
   /** A leader still replicates but hears no follower, so it cannot know that its successor has kept the batches. */
   #deafenLeader(): void {
     const { nodes, clock } = this.#world
-    const producers = [...this.#producers].filter(({ brokers }) => brokers.leaders.length > 0)
+    const producers = [...this.#producers].filter(({ maySend }) => maySend)
     const leader = nodes.find(({ id }) => id === producers.at(-1)?.brokers.leaders[0].id)
     if (leader === undefined || nodes.length === 1) return
     this.#world.say(`EVENT: node ${leader.id}, which leads partition 0, hears no other node`)

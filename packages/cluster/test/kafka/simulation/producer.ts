@@ -87,11 +87,17 @@ export class KafkaProducer {
     }
   }
 
+  /** Without its id, an idempotent producer's batch would be stored like any other, and again by its retry. */
+  get maySend(): boolean {
+    return this.brokers.leaders.length > 0 && !(this.#options.isIdempotent && this.#id === -1)
+  }
+
   get isDone(): boolean {
     return this.#queues.every(({ batches }) => batches.length === 0)
   }
 
   send(partition: number, records: number, isInvalid = false): void {
+    if (!this.maySend) throw new Error('the producer is not open yet')
     const { program, nowMs } = this.brokers
     const values = Array.from({ length: records }, () => `${program.host}:${this.#count++}`)
     const sent = values.map((value) => this.#ledger.send(value, `${program.host}`, partition))
