@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { BUFFER_METRICS } from '../log/common/buffer-metrics.js'
-import { type HistogramSuffix, QUEUE_METRICS } from '../log/common/queue-stats.js'
+import { type HistogramSuffix, QUEUE_METRICS } from '../log/common/queue-metrics.js'
 import { LOG_PATH } from '../log/common/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 

@@ -3,11 +3,8 @@
 import { actorMetrics } from '@walrus-log/actors'
 import { BUFFER_METRICS } from '@walrus-log/actors/internal/log/common/buffer-metrics.js'
 import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
-import {
-  type HistogramSuffix,
-  measureQueues,
-  QUEUE_METRICS,
-} from '@walrus-log/actors/internal/log/common/queue-stats.js'
+import { type HistogramSuffix, QUEUE_METRICS } from '@walrus-log/actors/internal/log/common/queue-metrics.js'
+import { measureQueues } from '@walrus-log/actors/internal/log/common/queue-stats.js'
 import { measureDisk } from '@walrus-log/core'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'
