@@ -23,12 +23,19 @@ const lines = (count: number, from = 0, filler = 0): string =>
 const numbers = (values: string[]): number[] => values.map((value) => JSON.parse(value).n).sort((a, b) => a - b)
 const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n)
 
+/** A new topic's staged folder may be renamed at any moment. */
+const isSegment = (name: string): boolean => name.endsWith('.log') && !name.includes('.deleted-')
+
 /** Whether any segment below the directory holds a batch. */
 function hasBatch(directory: string): boolean {
-  if (!fs.existsSync(directory)) return false
-  const segments = fs
-    .readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.log'))
+  let segments: string[]
+  try {
+    segments = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter(isSegment)
+  } catch (error) {
+    // The log does not exist yet, or its new topic has just been renamed.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    throw error
+  }
   return segments.some((name) => {
     const descriptor = fs.openSync(path.join(directory, name), 'r')
     try {
