@@ -78,18 +78,18 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.queue }} is full, so adds are refused, and jobs that write are postponed. See 'A disk is full' in docs/operating/runbook.md."
       # All instances report one stored counter, and may replace each other. increase() would miss what happens between two of them.
-      - record: queue_outcome:walrus_queue_attempts:increase15m
+      - record: walrus_queue_recent_attempts
         expr: >
           max by (job, queue, outcome) (max_over_time(walrus_queue_attempts_total[2m]))
           - min by (job, queue, outcome) (min_over_time(walrus_queue_attempts_total[15m]))
       # A few failed attempts of a quiet queue are left alone, unless a job has failed for good.
       - alert: WalrusJobsFailing
         expr: >
-          sum by (job, queue) (queue_outcome:walrus_queue_attempts:increase15m{outcome=~"failed|retried"})
-          / sum by (job, queue) (queue_outcome:walrus_queue_attempts:increase15m{outcome=~"done|failed|retried"}) > 0.2
+          sum by (job, queue) (walrus_queue_recent_attempts{outcome=~"failed|retried"})
+          / sum by (job, queue) (walrus_queue_recent_attempts{outcome=~"done|failed|retried"}) > 0.2
           and on (job, queue) (
-            queue_outcome:walrus_queue_attempts:increase15m{outcome="failed"} > 0
-            or queue_outcome:walrus_queue_attempts:increase15m{outcome="retried"} >= 10
+            walrus_queue_recent_attempts{outcome="failed"} > 0
+            or walrus_queue_recent_attempts{outcome="retried"} >= 10
           )
         for: 5m
         annotations:

@@ -81,6 +81,24 @@ test.each([
   expect(await mails.result('next')).toBe('sent')
 })
 
+test(`${row('A blocked worker').title}: the queue moves on after a restart of the process that is named`, async () => {
+  const site = createSite()
+  const mails = await (await site.open()).queue('mails')
+  const start = () => {
+    const worker = fork(new URL('./worker.js', import.meta.url), [site.data], { execArgv: [], stdio: 'ignore' })
+    onTestFinished(() => kill(worker))
+    return worker.pid
+  }
+  await mails.add('block', { id: 'stuck' })
+  await mails.add('hello', { id: 'next' })
+  const blocked = start()
+  await expect.poll(site.describe).toContain(`The worker of mails in process ${blocked} `)
+  await mails.cancel('stuck')
+  process.kill(blocked!, 'SIGKILL')
+  start()
+  expect(await mails.result('next')).toBe('sent')
+})
+
 const hanging = row('An old running job')
 
 test(`${hanging.title}: the queue moves on after a cancel and a restart of the process that is named`, async () => {

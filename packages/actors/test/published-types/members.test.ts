@@ -236,7 +236,7 @@ async function routed(args: object): Promise<void> {
 }
 
 /** These are result types, not options: users only pass back values that the package returned. */
-const results = ['End', 'ActorNode', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot']
+const results = ['End', 'ActorNode', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot', 'QueueStats']
 
 const types = new Set(options.map(({ owner }) => owner).filter((owner) => !results.includes(owner)))
 
