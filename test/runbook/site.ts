@@ -188,12 +188,12 @@ export class Site {
     return application
   }
 
-  /** Expects `action` to leave every file under these directories unchanged. */
+  /** Expects `action` to change no file under these directories but locks and reserves, which hold no data. */
   async expectUnchanged<Result>(directories: string[], action: () => Promise<Result>): Promise<Result> {
     const checksums = (): string[] =>
       directories
         .flatMap((directory) => this.files(directory))
-        .filter((file) => path.basename(file) !== 'LOCK')
+        .filter((file) => !['LOCK', '.reserve'].includes(path.basename(file)))
         .map((file) => `${file} ${crc32(fs.readFileSync(this.path(file)))}`)
     const before = checksums()
     const result = await action()
