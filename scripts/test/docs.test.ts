@@ -4,6 +4,7 @@ import { expect, it } from 'vitest'
 import { FOLDERS } from '../../test/released/folders.js'
 import { RELEASES } from '../bench/earlier-build.mjs'
 import { packageFolders, root } from '../prepare.mjs'
+import { isAtLeast } from '../release/releases.mjs'
 import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
@@ -33,6 +34,28 @@ it('every earlier version in the changelog has a commit and stored data, and the
   expect(newest in FOLDERS, `${newest} has stored data`).toBe(isReleased)
   for (const folder of [root, join(root, 'examples'), join(root, 'test'), ...packageFolders()])
     expect(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version, folder).toBe(newest)
+})
+
+it('each changelog entry from 0.9.0 on has "Before you upgrade", "Added" and "Fixed", in that order', () => {
+  const expected = ['Before you upgrade', 'Added', 'Fixed']
+  const entries = read('CHANGELOG.md').split(/^## /m).slice(1)
+  const versionOf = (entry: string): string => entry.split(/\s/, 1)[0]
+  const recent = entries.filter((entry) => isAtLeast(versionOf(entry), '0.9.0'))
+  expect(recent.map(versionOf)).toContain('0.9.0')
+  for (const entry of recent) {
+    const headings = [...entry.matchAll(/^### (.*)$/gm)].map(([, heading]) => heading)
+    // `npm run release -- --begin` opens an empty entry, which gains its headings as the release gains changes.
+    const isUnreleased = entry.startsWith(`${versionOf(entry)} (unreleased)`)
+    const required = isUnreleased ? expected.filter((heading) => headings.includes(heading)) : expected
+    expect(headings, versionOf(entry)).toEqual(required)
+  }
+})
+
+it('the README and each guide have at most 1,200 words, as `wc -w` counts them', () => {
+  const tooLong = [join(root, 'README.md'), ...pagesIn(join(root, 'docs/guide'))]
+    .map((page) => ({ page, words: readFileSync(page, 'utf8').match(/\S+/g)?.length ?? 0 }))
+    .filter(({ words }) => words > 1200)
+  expect(tooLong, 'move or drop what the reader does not need, but compress no sentence').toEqual([])
 })
 
 it('every link in the docs points to an existing file and heading', () => {
