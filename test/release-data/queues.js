@@ -4,7 +4,7 @@ import { CENTURY_MS, FAR_AT, range, until } from './common.js'
 
 /** @typedef {import('walrus-log').Walrus} Walrus */
 
-const KEPT = { keepMs: CENTURY_MS, keepFailedMs: CENTURY_MS }
+export const KEPT = { keepMs: CENTURY_MS, keepFailedMs: CENTURY_MS }
 
 /** @param {Walrus} walrus */
 async function writeReports(walrus) {
@@ -65,6 +65,13 @@ async function writeImports(walrus) {
   await imports.add('yearly', { id: 'rare', cron: '0 0 1 1 *', overlap: 'skip' })
 }
 
+/** @param {Walrus} walrus */
+async function writeFeeds(walrus) {
+  const feeds = await walrus.queue('feeds')
+  await feeds.addAll(['replaced', 'other'].map((id) => ({ id, input: id })))
+  await feeds.add('replacement', { id: 'replaced', replace: true })
+}
+
 /**
  * @param {Walrus} walrus
  * @param {import('../released/stored-queues.js').StoredQueues} stored which of the optional parts to write
@@ -73,5 +80,6 @@ export async function writeQueues(walrus, stored) {
   await writeReports(walrus)
   await writePings(walrus, stored.isRunning)
   if (stored.hasRevisions) await writeImports(walrus)
+  if (stored.hasCountsAndPlaces) await writeFeeds(walrus)
   return stored
 }

@@ -55,6 +55,30 @@ async function writeStages(walrus) {
   return { position }
 }
 
+/** Returns the sink's positions after its first batch. @param {Walrus} walrus */
+async function writeBuffer(walrus) {
+  const lines = await walrus.topic('lines', { codec: 'json', bufferBytes: 65_536 })
+  await lines.createGroup('idle')
+  await lines.appendBatch(range(10))
+  /** @type {string[][]} */
+  const stored = []
+  const options = { recordsMax: 5, waitMs: SOON_MS, positions: () => stored.at(-1) ?? [] }
+  const sink = lines.consumer('sink', { follow: false })
+  await sink.eachBatch((_records, { positions }) => stored.push([...positions.values()]), options)
+  await lines.append('x'.repeat(65_536))
+  return { positions: stored[0] }
+}
+
+/** @param {Walrus} walrus */
+async function writeTrimmed(walrus) {
+  const [trimmed] = await topicsOf(walrus, ['trimmed'])
+  await trimmed.createGroup('late')
+  // A trim removes the open segment only if that has over 256 KiB.
+  await trimmed.appendBatch(range(3).map(() => 'x'.repeat(100_000)))
+  await trimmed.trim({ before: 3 })
+  await trimmed.consumer('late', { follow: false }).each(() => {})
+}
+
 /** Returns the id of the pending record. @param {Walrus} walrus @param {number} soonAt */
 async function writeMails(walrus, soonAt) {
   const [mails] = await topicsOf(walrus, ['mails'])
@@ -80,8 +104,10 @@ async function writeSeats(walrus, soonAt) {
 
 /** Returns what the test needs to know. The caller must stop the log before `soonAt`. @param {Walrus} walrus */
 export async function writeService(walrus) {
-  const queues = await writeQueues(walrus, { isRunning: false, hasRevisions: true })
+  const queues = await writeQueues(walrus, { isRunning: false, hasRevisions: true, hasCountsAndPlaces: true })
   const stages = await writeStages(walrus)
+  const buffer = await writeBuffer(walrus)
+  await writeTrimmed(walrus)
   const soonAt = Date.now() + SOON_MS
   const id = await writeMails(walrus, soonAt)
   await writeSeats(walrus, soonAt)
@@ -90,5 +116,5 @@ export async function writeService(walrus) {
   const names = range(12).map((number) => `sensor-${number}`)
   const sensors = await topicsOf(walrus, names)
   for (const number of range(40)) await Promise.all(sensors.map((sensor) => sensor.append(number)))
-  return { id, stages, queues, soonAt }
+  return { id, stages, queues, buffer, soonAt }
 }

@@ -4,7 +4,7 @@
 import { Kafka, logLevel } from 'kafkajs'
 import { defineJournaledActor, listenKafka, Walrus } from 'walrus-log'
 import { range, until } from './common.js'
-import { writeQueues } from './queues.js'
+import { KEPT, writeQueues } from './queues.js'
 import { writeService } from './service.js'
 
 /** @type {import('walrus-log').JournaledOptions<{ add(item: string): Promise<void> }, string[], string, undefined>} */
@@ -76,7 +76,34 @@ const STEPS = {
   },
 
   /** @param {Walrus} walrus */
-  queues: (walrus) => writeQueues(walrus, { isRunning: true, hasRevisions: true }),
+  queues: (walrus) => writeQueues(walrus, { isRunning: true, hasRevisions: true, hasCountsAndPlaces: true }),
+
+  /** Returns once a hook, a job and a stage's call hang. @param {Walrus} walrus */
+  async hang(walrus) {
+    const videos = await walrus.queue('videos', KEPT)
+    await videos.addAll(['failed', 'hangs'].map((id) => ({ id, input: id })))
+    /** @type {Set<string>} */
+    const hanging = new Set()
+    const hang = (/** @type {string} */ what) => new Promise(() => hanging.add(what))
+    const onFailed = () => hang('hook')
+    videos.work((input) => (input === 'hangs' ? hang('job') : Promise.reject(new Error('no codec'))), { onFailed })
+
+    const [frames, calls] = await Promise.all(
+      ['frames', 'frames.calls'].map((name) => walrus.topic(name, { codec: 'json' })),
+    )
+    const called = calls.read({ from: (await calls.append('started')).offset + 1, follow: true })
+    await frames.append('frame')
+    const module = new URL('./hanging-stage.js', import.meta.url)
+    void frames.consumer('encoder').each(module, { threads: 1, order: 'partition', deadLetters: 'frames.dead' })
+    for await (const _ of called) break
+    await until(() => hanging.size === 2)
+  },
+
+  /** @param {Walrus} walrus */
+  async suspect(walrus) {
+    const videos = await walrus.queue('videos')
+    await until(async () => (await videos.get('hangs'))?.isSuspect === true)
+  },
 }
 
 process.on('message', async (/** @type {[keyof typeof STEPS, string]} */ [step, argument]) => {

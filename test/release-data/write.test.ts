@@ -206,6 +206,12 @@ test('two processes write to a shared log, and are killed', async () => {
   await owner.run('letters')
   await owner.run('compacted')
   await other.run('queues')
+  for (const _ of range(2)) {
+    const crashing = startVictim(inside('data'), { shared: true })
+    await crashing.run('hang')
+    await crashing.kill()
+  }
+  await owner.run('suspect')
   await other.run('round', 'b')
   await Promise.all([owner.kill(), other.kill()])
   storeArchive('shared.tar.gz', 'data')

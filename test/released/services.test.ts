@@ -39,6 +39,13 @@ import { expectQueues, type StoredQueues } from './stored-queues.js'
 // | `jobs`        | a pending record with the id `digest:1`, and a recurring one |
 //
 // From 0.7.0 on, they also have `queues`: see stored-queues.ts.
+//
+// From 0.9.0 on, they also have `buffer`, with a sink's positions in `lines`:
+//
+// | topic     | state |
+// | --------- | ----- |
+// | `lines`   | a full buffer with 0 to 9 and a long record. The group `idle` has had no consumer. `sink` has committed 9, but its positions are after 4 |
+// | `trimmed` | three records, whose open segment a trim has removed; the group `late` has counted them as dropped |
 
 /**
  * The features in use on the nodes, by the first release whose data shows them. Releases before 0.6.0 recorded none, so the nodes must
@@ -50,6 +57,7 @@ const FEATURES_FROM: Record<string, string[]> = {
   '0.6.0': ['deleted-groups', 'paused-groups'],
   '0.7.0': ['queues'],
   '0.8.0': ['revised-jobs'],
+  '0.9.0': ['buffers'],
 }
 const featuresOf = (release: string): string[] =>
   Object.entries(FEATURES_FROM)
@@ -82,6 +90,7 @@ interface Saved {
   id: string
   stages?: { position: string }
   queues?: StoredQueues
+  buffer?: { positions: string[] }
 }
 
 async function expectStages(walrus: Walrus, position: string): Promise<void> {
@@ -104,13 +113,37 @@ async function expectStages(walrus: Walrus, position: string): Promise<void> {
   expect(rest).toEqual(['after the position'])
 }
 
-async function expectService(walrus: Walrus, release: string, { id: pendingId, stages, queues }: Saved): Promise<void> {
+async function expectBuffer(walrus: Walrus, positions: string[]): Promise<void> {
+  const lines = await walrus.topic('lines', { create: false })
+  expect((await lines.stats()).buffer).toMatchObject({ bytesMax: 65_536, slowestGroup: 'idle' })
+  await expect(lines.append('refused')).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+  const offsets: number[] = []
+  const sink = lines.consumer('sink', { follow: false })
+  await sink.eachBatch((records) => offsets.push(...records.map(({ offset }) => offset)), {
+    positions: () => positions,
+  })
+  expect(offsets).toEqual(numbers(0, 11).slice(5))
+  await lines.consumer('idle', { follow: false }).each(() => {})
+  await expect.poll(() => lines.append('accepted')).toMatchObject({ offset: 11 })
+}
+
+async function expectTrimmed(walrus: Walrus): Promise<void> {
+  const trimmed = await walrus.topic('trimmed', { create: false })
+  expect(await trimmed.groups()).toMatchObject([{ group: 'late', dropped: 3, partitions: [{ cursor: 3 }] }])
+  expect(await trimmed.append('next')).toMatchObject({ offset: 3 })
+  expect(await valuesOf(trimmed)).toEqual(['next'])
+}
+
+async function expectService(walrus: Walrus, release: string, saved: Saved): Promise<void> {
+  const { id: pendingId, stages, queues, buffer } = saved
   // The archive says which parts it has, so a renamed key would skip their checks.
-  expect([stages, queues, queues?.hasRevisions].map(Boolean)).toEqual(
-    ['0.5.0', '0.7.0', '0.8.0'].map((first) => isAtLeast(release, first)),
+  expect([stages, queues, queues?.hasRevisions, queues?.hasCountsAndPlaces, buffer].map(Boolean)).toEqual(
+    ['0.5.0', '0.7.0', '0.8.0', '0.9.0', '0.9.0'].map((first) => isAtLeast(release, first)),
   )
   if (queues !== undefined) await expectQueues(walrus, queues)
   if (stages !== undefined) await expectStages(walrus, stages.position)
+  if (buffer !== undefined) await expectBuffer(walrus, buffer.positions)
+  if (isAtLeast(release, '0.9.0')) await expectTrimmed(walrus)
   for (const name of SENSORS) expect(await valuesIn(walrus, name), name).toEqual(NUMBERS)
 
   await expect.poll(() => valuesIn(walrus, 'mails')).toEqual(['first', 'due'])

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { defineJournaledActor } from 'walrus-log'
+import { defineJournaledActor, type Walrus } from 'walrus-log'
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { isAtLeast } from '../../scripts/release/releases.mjs'
@@ -21,7 +21,13 @@ import { expectQueues } from './stored-queues.js'
 // | `lists`      | an entity for each key, with the events `ROUND told` and `ROUND asked` |
 // | `latest`     | 0 to 399 under three keys, compacted into merged segments |
 //
-// From 0.7.0 on, it also has queues: see stored-queues.ts.
+// From 0.7.0 on, it also has queues: see stored-queues.ts. From 0.9.0 on, two further processes were killed in turn while their
+// calls hung:
+//
+// | topic    | state |
+// | -------- | ----- |
+// | `videos` | a queue with the suspect `hangs`, and the job `failed`, whose hook has not returned |
+// | `frames` | two records. The first is a suspect of the group `encoder`, a stage on a thread |
 const RELEASES = releasesFrom('0.6.0')
 const ROUNDS = ['a', 'b']
 const KEYS = numbers(0, 16).map((number) => `key-${number}`)
@@ -31,6 +37,23 @@ const list = defineJournaledActor<{ items(): string[] }, string[], string>({
   apply: (items, item) => [...items, item],
   commands: (_context, { state }) => ({ items: () => state() }),
 })
+
+async function expectCrashes(walrus: Walrus): Promise<void> {
+  const videos = await walrus.queue('videos')
+  expect(await videos.get('hangs')).toMatchObject({ crashes: 2, isSuspect: true, attempts: 0 })
+  expect((await videos.status()).stats.attempts).toMatchObject({ outcomes: { crashed: 2 }, repeatedCrashes: 1 })
+  await videos.retry('hangs', { delayed: true })
+  const failed: string[] = []
+  videos.work(() => 'encoded', { onFailed: ({ id }) => failed.push(id) })
+  expect(await videos.result('hangs')).toBe('encoded')
+  await expect.poll(() => failed).toEqual(['failed'])
+
+  const frames = await walrus.topic('frames', { create: false })
+  const inFlight: unknown[] = []
+  const encoder = frames.consumer('encoder', { follow: false })
+  await encoder.each(async () => inFlight.push(await frames.inFlight('encoder')), { deadLetters: 'frames.dead' })
+  expect(inFlight[0]).toMatchObject([{ offset: 0, attempt: 1, isAlone: true }])
+}
 
 test.each(RELEASES)('a shared log resumes from what the killed processes of release %s left', async (release) => {
   const directory = temporaryDirectory()
@@ -60,6 +83,7 @@ test.each(RELEASES)('a shared log resumes from what the killed processes of rele
   const events = ROUNDS.flatMap((round) => [`${round} told`, `${round} asked`])
   for (const key of KEYS) expect(await lists.get(key).ask.with({ timeoutMs: 120_000 }).items(), key).toEqual(events)
   expect((await valuesOf(latest)).slice(-3)).toEqual([397, 398, 399])
-  if (isAtLeast(release, '0.7.0'))
-    await expectQueues(walrus, { isRunning: true, hasRevisions: isAtLeast(release, '0.8.0') })
+  const [hasRevisions, hasCountsAndPlaces] = ['0.8.0', '0.9.0'].map((first) => isAtLeast(release, first))
+  if (isAtLeast(release, '0.7.0')) await expectQueues(walrus, { isRunning: true, hasRevisions, hasCountsAndPlaces })
+  if (isAtLeast(release, '0.9.0')) await expectCrashes(walrus)
 })

@@ -7,6 +7,8 @@ import { kill, startSharer } from '../../packages/cluster/test/shared/sharers.js
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { waiting } from '../../packages/core/test/support/waiting.js'
+import { readJson } from '../../scripts/prepare.mjs'
+import { isAtLeast } from '../../scripts/release/releases.mjs'
 import { writeQueues } from '../release-data/queues.js'
 import { openShared } from '../support/bundled.js'
 import { builtRelease } from './built-release.js'
@@ -174,12 +176,13 @@ for (const { release, root, hasRevisions } of PARTNERS) {
     async () => {
       const directory = temporaryDirectory()
       const present = await openShared(directory)
-      await writeQueues(present, { isRunning: false, hasRevisions })
+      const hasCountsAndPlaces = isAtLeast(readJson(`${root}/package.json`).version, '0.9.0')
+      const stored = await writeQueues(present, { isRunning: false, hasRevisions, hasCountsAndPlaces })
       await present.close()
 
       const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${root}/dist/index.js`).href)
       await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-      await expectQueues(walrus, { isRunning: false, hasRevisions })
+      await expectQueues(walrus, stored)
     },
   )
 }

@@ -5,6 +5,7 @@
 // | `reports` | paused, with `concurrencyPerTenant: 1`, and the jobs in `STATES`. The waiting ones have one tenant, and `middle` is from a transaction |
 // | `pings`   | the delayed job `old`, behind 30,000 expired jobs and a checkpoint; in the shared log, also the running job `hangs` |
 // | `imports` | from 0.8.0 on: a failed job with a saved state, a replaced and a removed job, and a schedule with `overlap: 'skip'` |
+// | `feeds`   | from 0.9.0 on: two waiting jobs, of which the first is a replacement that has kept its place |
 
 import { expect } from 'vitest'
 import type { JobState, Walrus } from 'walrus-log'
@@ -26,6 +27,8 @@ export interface StoredQueues {
   isRunning: boolean
   /** Whether there is a queue `imports`. */
   hasRevisions?: boolean
+  /** Whether the queues have counted their attempts, and there is a queue `feeds`. */
+  hasCountsAndPlaces?: boolean
 }
 
 async function expectRevisedJobs(walrus: Walrus): Promise<void> {
@@ -40,8 +43,23 @@ async function expectRevisedJobs(walrus: Walrus): Promise<void> {
   await worker.close()
 }
 
-export async function expectQueues(walrus: Walrus, { isRunning, hasRevisions }: StoredQueues): Promise<void> {
+async function expectCountsAndPlaces(walrus: Walrus): Promise<void> {
+  const { attempts } = (await (await walrus.queue('reports')).status()).stats
+  expect(attempts?.outcomes).toMatchObject({ done: 1, retried: 1, failed: 1 })
+  for (const { count, buckets } of [attempts!.waited, attempts!.ran])
+    expect([count, buckets.at(-1)?.count]).toEqual([3, 3])
+
+  const feeds = await walrus.queue('feeds')
+  const inputs: unknown[] = []
+  const worker = feeds.work((input) => inputs.push(input))
+  await expect.poll(() => inputs).toEqual(['replacement', 'other'])
+  await worker.close()
+}
+
+export async function expectQueues(walrus: Walrus, stored: StoredQueues): Promise<void> {
+  const { isRunning, hasRevisions, hasCountsAndPlaces } = stored
   if (hasRevisions) await expectRevisedJobs(walrus)
+  if (hasCountsAndPlaces) await expectCountsAndPlaces(walrus)
   const reports = await walrus.queue<string>('reports')
   for (const [id, state] of Object.entries(STATES)) expect(await reports.get(id), id).toMatchObject({ state })
   expect(await reports.result('done')).toEqual({ pages: 3 })
