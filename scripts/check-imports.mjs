@@ -65,7 +65,8 @@ function whyNotFile(rows, row, path, specifier) {
   if (!targetRow) return `has no row in ${TABLE}`
   if (targetRow.rank > row.rank) return `is in a higher layer; see ${TABLE}`
   const folder = posix.dirname(target)
-  if (folder === posix.dirname(path) || row.allowed.some((pattern) => matches(pattern, folder))) return undefined
+  const isAllowed = row.allowed.some((pattern) => pattern === target || matches(pattern, folder))
+  if (isAllowed || folder === posix.dirname(path)) return undefined
   return `is in ${folder}, which this file's row in ${TABLE} does not list`
 }
 

@@ -5,7 +5,7 @@
 // Invariant: a chunk's starts are among those of each chunk that it imports, and no two chunks have the same starts. So there is no cycle.
 
 import assert from 'node:assert'
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 const INDEX = 'entry/index'
@@ -216,6 +216,10 @@ function nameOf(modules) {
  */
 export function chunkGroup(sourceOf) {
   const starts = STARTS.map(({ weight, modules }) => ({ weight, modules: modules.map(sourceOf) }))
+  // The plan would take a missing module for one outside the bundle, and its start would silently load more files.
+  for (const file of starts.flatMap(({ modules }) => modules))
+    if (!existsSync(file))
+      throw new Error(`scripts/build/chunks.mjs names ${file}, which does not exist; correct its name there`)
   const bytesOf = (/** @type {string} */ id) => statSync(id.split('?')[0], { throwIfNoEntry: false })?.size
   /** @param {import('rolldown').ChunkingContext} graph */
   function namesOf(graph) {

@@ -1,6 +1,7 @@
+import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { costsOf, overBudget, START_BUDGETS } from '../bench/hot-path-budgets.mjs'
-import { planChunks, requireNoCycle } from '../build/chunks.mjs'
+import { chunkGroup, planChunks, requireNoCycle } from '../build/chunks.mjs'
 import { root } from '../prepare.mjs'
 
 it.each(Object.entries(START_BUDGETS))('%s stays within its budget', async (start, budget) => {
@@ -36,4 +37,12 @@ it('chunks that import each other fail the build', () => {
   ]
   expect(() => requireNoCycle(chunks('node:fs'))).not.toThrow()
   expect(() => requireNoCycle(chunks('a'))).toThrow('a, b')
+})
+
+it('a start that names a missing module fails the build', () => {
+  const sourceOf = (module: string) => join(root, 'packages', `${module.replace('/', '/src/')}.ts`)
+  expect(() => chunkGroup(sourceOf)).not.toThrow()
+  expect(() => chunkGroup((module) => sourceOf(module.replace('scan-task', 'moved')))).toThrow(
+    /moved\.ts, which does not exist/,
+  )
 })

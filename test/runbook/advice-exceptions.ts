@@ -31,7 +31,7 @@ export const UNTESTED = [
   // `cluster adopt` refuses such a batch, so only a log that an earlier release has adopted can have one.
   'cluster/net/client-connections.ts: read',
   // A fallback for a refusal whose own text has found no room in shared memory.
-  'actors/log/common/shared-denials.ts: token list',
+  'actors/log/forward/protocol/shared-denials.ts: token list',
   // A node must stop between its admission and its registration.
   'cluster/node/security/securing.ts: cluster status',
   // Reachable, but only with about 200 MB of PUT requests that wait for a slow partition.

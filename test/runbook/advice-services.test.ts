@@ -2,7 +2,7 @@
 
 import fs from 'node:fs'
 import path from 'node:path'
-import { INDEXED_JOBS_MAX } from '@walrus-log/actors/internal/log/common/queue.js'
+import { INDEXED_JOBS_MAX } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Topic, Walrus } from 'walrus-log'
 import { valuesOf } from '../../packages/cluster/test/support/numbers.js'
@@ -83,7 +83,7 @@ test('a topic whose oldest segment is missing is read again after the advised re
   const log = await shop.open()
   const trips = await log.topic<string>('trips')
   fs.rmSync(segmentOf(shop, 'trips', 0))
-  const verify = advice('actors/log/common/segment-readers.ts', 'verify', await valuesOf(trips).catch(String))
+  const verify = advice('actors/log/pool/segment-readers.ts', 'verify', await valuesOf(trips).catch(String))
   await log.close()
   await shop.repair(verify)
   await shop.expectTrips(TRIPS.slice(1))

@@ -55,7 +55,7 @@ test(`${index.title}: adds are refused, and work again once jobs have been clear
   const refusal = await mails.add(2).catch((error) => error)
   expect(refusal).toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 
-  const line = advice('actors/log/common/queue.ts', 'queue clear', refusal.message)
+  const line = advice('actors/log/queue/protocol/messages.ts', 'queue clear', refusal.message)
   expect(line).toBe(index.command('walrus queue clear').replace('QUEUE', 'mails'))
   const { code, stderr } = await walrusIn(cwd, {}, line.replace('STATE', 'waiting').split(' ').slice(1))
   expect(code, stderr).toBe(0)

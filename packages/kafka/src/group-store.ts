@@ -1,6 +1,6 @@
 // The storage interface of the group coordinator and the offset handlers. Both backends implement it with core's `KafkaGroups`.
 
-import type { KafkaTerm, KafkaTransactionCalls } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { KafkaTerm, KafkaTransactionCalls } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 
 export type {
   Added,
@@ -9,7 +9,7 @@ export type {
   ProduceRefusal,
   ProducerEpoch,
   TransactionRefusal,
-} from '@walrus-log/actors/internal/log/common/transactions.js'
+} from '@walrus-log/actors/internal/log/transaction/protocol.js'
 export type {
   GroupListing,
   GroupRefusal,

@@ -20,7 +20,7 @@ export const LOSS_RULES = [
     'undefined',
   ]),
   shortened('its late commit moves no cursor', 'a cursor from before a loss is not committed', [
-    'log/common/losses',
+    'log/forward/protocol/losses',
     '«Math.floor(local / GENERATIONS) === losses»',
     'true',
   ]),

@@ -47,7 +47,7 @@ export const SHARED_LOG_RULES = [
     'true',
   ]),
   takeover('has not heard of a deletion', 'a reader checks the topic of each file that it opens', [
-    'log/common/segment-readers',
+    'log/pool/segment-readers',
     '«topics.get(topic).createdMs !== createdMs»',
     'false',
   ]),

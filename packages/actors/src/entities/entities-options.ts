@@ -6,7 +6,8 @@ import {
   usableCores,
   WalrusError,
 } from '@walrus-log/core'
-import { abortSignal, checkTopicOptions, type TopicOptions } from '../log/common/options.js'
+import { abortSignal } from '../log/common/call-options.js'
+import { checkTopicOptions, type TopicOptions } from '../log/topic-options.js'
 import * as z from '../runtime/schema.js'
 import type { SupervisionOptions } from '../runtime/supervision.js'
 import { checkSupervision } from '../system/kernel/options.js'

@@ -1,6 +1,6 @@
 import { existsSync, statSync } from 'node:fs'
 import { isError, isUrlObject, unlessAborted, type WalrusError } from '@walrus-log/core'
-import { signalOf } from '../log/common/giving-up.js'
+import { signalOf } from '../log/common/call-options.js'
 import { entryUrl } from '../runtime/entries.js'
 import { canLoadHere, loadModule } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'

@@ -1,6 +1,6 @@
 import { processWarning, removingSettings, type TopicOwner } from '@walrus-log/core'
-import type { TopicOptions } from './common/options.js'
 import type { Topic } from './topic.js'
+import type { TopicOptions } from './topic-options.js'
 
 interface TopicOpener {
   topic<Value>(name: string, options: TopicOptions): Promise<Topic<Value>>

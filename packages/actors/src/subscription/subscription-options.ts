@@ -1,6 +1,8 @@
 import { checkOptions, optionOrAlias } from '@walrus-log/core'
-import type { ConsumeFrom } from '../log/common/options.js'
-import { abortSignal, memberName, position } from '../log/common/options.js'
+import { abortSignal } from '../log/common/call-options.js'
+import type { ConsumeFrom } from '../log/common/read-range.js'
+import { position } from '../log/common/read-range.js'
+import { memberName } from '../log/groups/consumer-options.js'
 import * as z from '../runtime/schema.js'
 
 /** Options of `walrus.subscribe`. */

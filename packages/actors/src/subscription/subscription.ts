@@ -1,6 +1,6 @@
 import { backoffMs, WalrusError, whenAborted } from '@walrus-log/core'
-import { awaitEnd } from '../log/common/giving-up.js'
-import type { CallOptions } from '../log/common/options.js'
+import type { CallOptions } from '../log/common/call-options.js'
+import { awaitEnd } from '../log/common/call-options.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
 import type { LogRecord } from '../log/read/batch.js'

@@ -1,4 +1,4 @@
-import type { LogNode, LogSnapshot } from '../log/common/stats.js'
+import type { LogNode, LogSnapshot } from '../log/stats/stats.js'
 import { addressKey } from './kernel/address.js'
 import type { UndeliveredCounts } from './kernel/events.js'
 import type { ActorRef } from './kernel/ref.js'

@@ -1,6 +1,6 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
 import { FailureWarnings, PoolGauges } from '@walrus-log/core'
-import type { InspectedLog } from '../log/common/stats.js'
+import type { InspectedLog } from '../log/stats/stats.js'
 import { notifyUser } from '../runtime/async-context.js'
 import { withinDeadline } from '../runtime/deadline.js'
 import { entryUrl } from '../runtime/entries.js'

@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import type { Destination, DistantPartition, NamedProducer } from '../log/common/destination.js'
+import type { Destination, DistantPartition, NamedProducer } from '../log/forward/protocol/destination.js'
 import { Scheduler } from '../log/schedule/scheduler.js'
 import { MemoryGroups } from './memory-groups.js'
 import type { MemoryLog } from './memory-log.js'

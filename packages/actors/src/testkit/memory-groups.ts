@@ -23,9 +23,9 @@ import {
   type TopicConfig,
 } from '@walrus-log/core'
 import { BufferKeeper } from '../log/buffer/keeper.js'
-import type { Attendance, DistantMember } from '../log/common/destination.js'
 import { deletedTopicError } from '../log/common/errors.js'
 import { thisMachine } from '../log/common/machine.js'
+import type { Attendance, DistantMember } from '../log/forward/protocol/destination.js'
 import { TransactionCoordinator } from '../log/transaction/coordinator.js'
 import type { MemoryLog } from './memory-log.js'
 import type { MemoryPartition } from './memory-partition.js'

@@ -10,8 +10,8 @@ import {
   type TopicConfig,
   type TopicRequest,
 } from '@walrus-log/core'
-import type { DistantPartition } from '../log/common/destination.js'
 import { deletedTopicError, unknownTopicError } from '../log/common/errors.js'
+import type { DistantPartition } from '../log/forward/protocol/destination.js'
 import { MemoryPartition, type OnStored } from './memory-partition.js'
 
 export interface MemoryTopic {

@@ -20,8 +20,8 @@ import {
   stampBatch,
   WalrusError,
 } from '@walrus-log/core'
-import type { NamedProducer, PartitionEnds } from '../log/common/destination.js'
-import type { QueueBatches } from '../log/common/queue.js'
+import type { NamedProducer, PartitionEnds } from '../log/forward/protocol/destination.js'
+import type { QueueBatches } from '../log/queue/protocol/messages.js'
 
 /** The id of the log's internal producer. No client producer has this id. */
 const OWN_PRODUCER = 0

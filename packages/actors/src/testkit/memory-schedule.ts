@@ -1,6 +1,6 @@
 import { firstHistory, processWarning, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
 import type { BufferKeeper } from '../log/buffer/keeper.js'
-import type { ScheduleLog, SchedulerPort } from '../log/common/schedule.js'
+import type { ScheduleLog, SchedulerPort } from '../log/schedule/protocol.js'
 import { thisClock } from '../runtime/due-alarm.js'
 import type { MemoryLog } from './memory-log.js'
 import { fenceProducer } from './memory-partition.js'

@@ -1,7 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
-import { BUFFER_METRICS } from '../log/common/buffer-metrics.js'
-import { type HistogramSuffix, QUEUE_METRICS } from '../log/common/queue-metrics.js'
-import { LOG_PATH } from '../log/common/stats.js'
+import { BUFFER_METRICS } from '../log/stats/buffer-metrics.js'
+import { type HistogramSuffix, QUEUE_METRICS } from '../log/stats/queue-metrics.js'
+import { LOG_PATH } from '../log/stats/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 
 /** An `ActorSystem`, or a `Walrus` with its actors. */

@@ -1,4 +1,4 @@
-import { HISTOGRAM_SUFFIXES } from '../log/common/queue-metrics.js'
+import { HISTOGRAM_SUFFIXES } from '../log/stats/queue-metrics.js'
 import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, measure } from './measurements.js'
 

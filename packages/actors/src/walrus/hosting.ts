@@ -1,9 +1,9 @@
 // Code that is needed only by the thread that opens a log, so attached threads do not load it. It is loaded all at once, because Node never
 // retries a module that failed to load for lack of file descriptors.
 
-import { poolsOf } from '../log/common/pools.js'
-import type { OpenStore } from '../log/common/store.js'
 import type { LogHost } from '../log/host/log-host.js'
+import { poolsOf } from '../log/stats/pools.js'
+import type { OpenStore } from '../log/store/store.js'
 import { SystemHost } from '../system/system-host.js'
 import type { FilledOpenOptions } from './open-options.js'
 

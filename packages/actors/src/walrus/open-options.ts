@@ -1,6 +1,6 @@
 import { checkOptions, usableCores } from '@walrus-log/core'
 import type { LogEvent } from '../log/common/events.js'
-import { type LogOptions, logOptions } from '../log/common/options.js'
+import { type LogOptions, logOptions } from '../log/host/log-options.js'
 import { inNoContext } from '../runtime/async-context.js'
 import * as z from '../runtime/schema.js'
 import type { ActorSystemEvent } from '../system/events.js'

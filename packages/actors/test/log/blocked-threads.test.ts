@@ -1,6 +1,6 @@
 import { BLOCKED_TIMEOUT_MS_MIN } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { BlockedThreads } from '#actors/log/common/blocked-threads.js'
+import { BlockedThreads } from '#actors/log/client/blocked-threads.js'
 import { clientAt } from '#actors/runtime/memory/layout.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { checkReadOptions, checkTopicOptions, checkTrimOptions } from '#actors/log/common/options.js'
+import { checkReadOptions } from '#actors/log/read/read-options.js'
+import { checkTopicOptions, checkTrimOptions } from '#actors/log/topic-options.js'
 
 describe('the error for an invalid option', () => {
   it.each([

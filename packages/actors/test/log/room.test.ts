@@ -3,12 +3,12 @@ import { expect, test } from 'vitest'
 import { awaitAck } from '#actors/log/append/ack.js'
 import { Flushes } from '#actors/log/append/flushes.js'
 import { Producer } from '#actors/log/append/producer.js'
+import { NO_RECORD_OPTIONS } from '#actors/log/append/producer-options.js'
 import { RecordWriter } from '#actors/log/append/record-writer.js'
 import type { ControlCalls } from '#actors/log/client/calls.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
 import type { PartitionPlace } from '#actors/log/client/place.js'
 import { LEVEL_OS } from '#actors/log/common/durability.js'
-import { NO_RECORD_OPTIONS } from '#actors/log/common/options.js'
 import { CODECS } from '#actors/log/values/codec.js'
 import {
   HEADER_STATE_AT,

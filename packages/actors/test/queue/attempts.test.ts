@@ -3,7 +3,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test } from 'vitest'
 import { type JobAttempt, type JobInfo, NonRetryableError, type TestKit, Walrus, withTestKit } from '#actors/index.js'
-import { TIMED_OUT } from '#actors/log/common/queue.js'
+import { TIMED_OUT } from '#actors/log/queue/protocol/messages.js'
 import { AttemptCounts } from '#actors/log/queue/service/attempt-counts.js'
 import { JobTable } from '#actors/log/queue/service/job-table.js'
 import { openInlineLog, temporaryDirectory, workerUrl } from '../log/fixture.js'

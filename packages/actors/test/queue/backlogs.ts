@@ -1,7 +1,7 @@
 // Backlogs whose jobs start in different orders, for the budgets of reads on a host and on a node.
 
 import type { JobQueue } from '#actors/index.js'
-import type { JobHeader } from '#actors/log/common/queue.js'
+import type { JobHeader } from '#actors/log/queue/protocol/messages.js'
 
 type Shape = (index: number, count: number) => JobHeader
 export type Backlog = JobQueue<string, string>

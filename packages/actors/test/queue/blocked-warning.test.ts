@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { LONG_BLOCK_MS, QUEUE_TICK_MS } from '#actors/log/common/queue.js'
-import { WorkerRelay } from '#actors/log/common/worker-relay.js'
-import { WorkerWords } from '#actors/log/common/worker-words.js'
+import { LONG_BLOCK_MS, QUEUE_TICK_MS } from '#actors/log/queue/protocol/messages.js'
+import { WorkerRelay } from '#actors/log/queue/protocol/worker-relay.js'
+import { WorkerWords } from '#actors/log/queue/protocol/worker-words.js'
 import { CONTROL_WORDS } from '#actors/runtime/memory/layout.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 

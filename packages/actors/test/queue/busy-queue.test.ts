@@ -1,9 +1,9 @@
 // What a queue does while jobs keep arriving: it paces its entries, answers `isNew` early, and keeps its workers supplied.
 
 import { describe, expect, test, vi } from 'vitest'
-import type { Grant, Outcome } from '#actors/log/common/queue.js'
 import { JobRun, type RunHost } from '#actors/log/queue/job-run.js'
 import { LoneAdds } from '#actors/log/queue/lone-adds.js'
+import type { Grant, Outcome } from '#actors/log/queue/protocol/messages.js'
 import { PAUSE_MS } from '#actors/log/queue/service/entry-pacer.js'
 import { PACED_JOBS_IN_A_ROW } from '#actors/log/queue/service/queue-workers.js'
 import { CODECS } from '#actors/log/values/codec.js'

@@ -1,7 +1,7 @@
 // Clearing only the jobs that a preview has counted, and the limit on a queue's jobs.
 
 import { describe, expect, test } from 'vitest'
-import { type JobState, REQUEST_JOBS_MAX } from '#actors/log/common/queue.js'
+import { type JobState, REQUEST_JOBS_MAX } from '#actors/log/queue/protocol/messages.js'
 import { EAGER, jobsOf, Script } from './script.js'
 
 const ERROR: [string, null] = ['error', null]

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { withTestKit } from '#actors/index.js'
-import type { Outcome } from '#actors/log/common/queue.js'
+import type { Outcome } from '#actors/log/queue/protocol/messages.js'
 import { Script } from './script.js'
 
 const HOUR_MS = 3_600_000

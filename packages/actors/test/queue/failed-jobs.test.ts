@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JobInfo, NonRetryableError, withTestKit } from '#actors/index.js'
-import { ON_FAILED, type Outcome } from '#actors/log/common/queue.js'
+import { ON_FAILED, type Outcome } from '#actors/log/queue/protocol/messages.js'
 import { FailureGroups, groupOf, selectorOf } from '#actors/log/queue/service/error-groups.js'
 import { CONFIRM_MS, DELIVERIES_MAX } from '#actors/log/queue/service/job-notices.js'
 import { expectRefusal, openInlineLog, openLog, temporaryDirectory, untilPasses } from '../log/fixture.js'

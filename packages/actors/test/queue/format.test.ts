@@ -2,7 +2,7 @@
 
 import { batchProducerId, decodeRecords, Region } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { JOB_STATES } from '#actors/log/common/queue.js'
+import { JOB_STATES } from '#actors/log/queue/protocol/messages.js'
 import {
   DELAYED,
   DONE,

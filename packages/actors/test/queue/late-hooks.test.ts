@@ -1,7 +1,7 @@
 // A call of a hook is due until its end is stored, however soon its job expires, and however late the next worker comes.
 
 import { expect, test } from 'vitest'
-import { ON_FAILED, type Outcome, type SentJob } from '#actors/log/common/queue.js'
+import { ON_FAILED, type Outcome, type SentJob } from '#actors/log/queue/protocol/messages.js'
 import { HOOK_GRACE_MS } from '#actors/log/queue/service/job-notices.js'
 import { EAGER, MIB, Script } from './script.js'
 

@@ -11,11 +11,11 @@ import {
   stampBatch,
   WalrusError,
 } from '@walrus-log/core'
-import { type JobHeader, QUEUE_HEADER, type QueueBatches } from '#actors/log/common/queue.js'
-import { DUE_HEADER, JOB_HEADER } from '#actors/log/common/schedule.js'
+import { type JobHeader, QUEUE_HEADER, type QueueBatches } from '#actors/log/queue/protocol/messages.js'
 import { decodeEntry, type Entry } from '#actors/log/queue/service/queue-format.js'
 import type { ReadableLog } from '#actors/log/queue/service/queue-records.js'
 import { REDRIVEN_HEADER } from '#actors/log/read/batch.js'
+import { DUE_HEADER, JOB_HEADER } from '#actors/log/schedule/protocol.js'
 import { pack } from '#actors/log/values/msgpack.js'
 
 export interface Added extends JobHeader {

@@ -13,7 +13,7 @@ import {
   type QueueOp,
   type QueueOperation,
   type QueueRequest,
-} from '#actors/log/common/queue.js'
+} from '#actors/log/queue/protocol/messages.js'
 import { QueueServices } from '#actors/log/queue/service/queue-services.js'
 import { pack } from '#actors/log/values/msgpack.js'
 import { repairPartition } from '../../../core/dist/verify/repair-partition.js'

@@ -1,7 +1,7 @@
 // A damaged entry makes jobs run again, but loses no job whose record is intact, and falsifies no result.
 
 import { describe, expect, test } from 'vitest'
-import { ON_DONE, ON_FAILED, type SentJob } from '#actors/log/common/queue.js'
+import { ON_DONE, ON_FAILED, type SentJob } from '#actors/log/queue/protocol/messages.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { Batch } from './memory-log.js'
 import { Script } from './script.js'

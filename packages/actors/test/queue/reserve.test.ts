@@ -1,6 +1,6 @@
 import { encodeBatch } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import type { QueueLog, QueueOperation, QueueRequest } from '#actors/log/common/queue.js'
+import type { QueueLog, QueueOperation, QueueRequest } from '#actors/log/queue/protocol/messages.js'
 import { QueueServices } from '#actors/log/queue/service/queue-services.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { TARGET, TICK_MS } from './service-world.js'

@@ -14,7 +14,7 @@ import {
   type QueueOperation,
   type SentJob,
   type TakeRequest,
-} from '#actors/log/common/queue.js'
+} from '#actors/log/queue/protocol/messages.js'
 import { DONE, FAILED, HIDDEN } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'

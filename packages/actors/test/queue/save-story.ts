@@ -2,7 +2,14 @@
 // up to `STEPS`, and the entries tell what is durable.
 
 import assert from 'node:assert/strict'
-import type { Grant, Outcome, QueueAnswer, QueueOp, QueueOperation, SentJob } from '#actors/log/common/queue.js'
+import type {
+  Grant,
+  Outcome,
+  QueueAnswer,
+  QueueOp,
+  QueueOperation,
+  SentJob,
+} from '#actors/log/queue/protocol/messages.js'
 import { DONE } from '#actors/log/queue/service/job-table.js'
 import { savedOf } from '#actors/log/queue/service/queue-format.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'

@@ -9,7 +9,7 @@ import type {
   SentJob,
   TakeReply,
   TakeRequest,
-} from '#actors/log/common/queue.js'
+} from '#actors/log/queue/protocol/messages.js'
 import type { Added } from './memory-log.js'
 import { grantsOf, type PortOptions, ServiceWorld, TICK_MS } from './service-world.js'
 

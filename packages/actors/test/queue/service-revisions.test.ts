@@ -1,7 +1,13 @@
 // Scripted stories of replacements, schedules, hooks and bulk retries, for what `RevisionStory` reaches rarely or cannot check.
 
 import { describe, expect, test } from 'vitest'
-import { type Notice, ON_FAILED, type Outcome, type OwnNotice, type SentJob } from '#actors/log/common/queue.js'
+import {
+  type Notice,
+  ON_FAILED,
+  type Outcome,
+  type OwnNotice,
+  type SentJob,
+} from '#actors/log/queue/protocol/messages.js'
 import { CONFIRM_MS } from '#actors/log/queue/service/job-notices.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { Added } from './memory-log.js'

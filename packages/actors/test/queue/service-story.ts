@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { systemErrorCode } from '@walrus-log/core'
+import { LoneAdds } from '#actors/log/queue/lone-adds.js'
 import {
   JOB_STATES,
   LONG_BLOCK_MS,
@@ -15,8 +16,7 @@ import {
   SUSPECT_CRASHES,
   type TakeReply,
   TIMED_OUT,
-} from '#actors/log/common/queue.js'
-import { LoneAdds } from '#actors/log/queue/lone-adds.js'
+} from '#actors/log/queue/protocol/messages.js'
 import { DONE } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'

@@ -10,7 +10,7 @@ import type {
   QueuePort,
   QueueRequest,
   TakeReply,
-} from '#actors/log/common/queue.js'
+} from '#actors/log/queue/protocol/messages.js'
 import { QueueServices } from '#actors/log/queue/service/queue-services.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'

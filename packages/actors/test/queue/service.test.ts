@@ -1,7 +1,7 @@
 // Scripted stories of a queue's service, for what its simulation reaches rarely or only at great cost.
 
 import { describe, expect, test } from 'vitest'
-import { JOB_STATES, type QueueLog, RESULT_BYTES_MAX, type SentJob } from '#actors/log/common/queue.js'
+import { JOB_STATES, type QueueLog, RESULT_BYTES_MAX, type SentJob } from '#actors/log/queue/protocol/messages.js'
 import { PAGE_ROWS } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import { QueueStore } from '#actors/log/queue/service/queue-store.js'

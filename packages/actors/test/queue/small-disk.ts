@@ -18,7 +18,7 @@ import {
   WalrusError,
   writeState,
 } from '@walrus-log/core'
-import type { QueueBatches } from '#actors/log/common/queue.js'
+import type { QueueBatches } from '#actors/log/queue/protocol/messages.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 
 export const DIRECTORY = '/log/jobs/0'

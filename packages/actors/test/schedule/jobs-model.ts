@@ -10,7 +10,7 @@ import {
   type ScheduleReply,
   type ScheduleRequest,
   scheduleId,
-} from '#actors/log/common/schedule.js'
+} from '#actors/log/schedule/protocol.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { type ScheduleWorld, senderOf, type TargetRecord, textOf } from './schedule-world.js'
 

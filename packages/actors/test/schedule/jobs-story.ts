@@ -1,8 +1,8 @@
 // Seeded stories of records with their own ids, and of recurring records.
 
 import assert from 'node:assert/strict'
-import { type Repeat, type ScheduleItem, type ScheduleLog, scheduleId } from '#actors/log/common/schedule.js'
 import { FollowedSchedule } from '#actors/log/schedule/pending-records.js'
+import { type Repeat, type ScheduleItem, type ScheduleLog, scheduleId } from '#actors/log/schedule/protocol.js'
 import { itemBytes } from '#actors/log/schedule/schedule-format.js'
 import { ScheduleStore } from '#actors/log/schedule/schedule-store.js'
 import type { TortureCounts } from '../../../core/test/simulation/run-seeds.js'

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type ItemOutcome, scheduleId } from '#actors/log/common/schedule.js'
 import { NameIndex, SLOT_FLOATS } from '#actors/log/schedule/name-index.js'
+import { type ItemOutcome, scheduleId } from '#actors/log/schedule/protocol.js'
 import { ScheduleState } from '#actors/log/schedule/schedule-state.js'
 import { ScheduleStore } from '#actors/log/schedule/schedule-store.js'
 import { DueIndex } from '#actors/runtime/due-index.js'

@@ -2,7 +2,7 @@
 
 import { decodeRecords, Region, systemErrorCode } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { DUE_HEADER, NO_ID, scheduleId } from '#actors/log/common/schedule.js'
+import { DUE_HEADER, NO_ID, scheduleId } from '#actors/log/schedule/protocol.js'
 import { decodeEntry } from '#actors/log/schedule/schedule-format.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'

@@ -11,6 +11,8 @@ import {
   WalrusError,
   withEpoch,
 } from '@walrus-log/core'
+import { type LostRange, lostRangeError } from '#actors/log/common/visit-values.js'
+import type { ReadOnlyScheduleLog } from '#actors/log/schedule/pending-records.js'
 import type {
   ScheduledRecord,
   ScheduleLog,
@@ -18,9 +20,7 @@ import type {
   ScheduleRequest,
   SchedulerPort,
   TargetWriter,
-} from '#actors/log/common/schedule.js'
-import { type LostRange, lostRangeError } from '#actors/log/common/visit-values.js'
-import type { ReadOnlyScheduleLog } from '#actors/log/schedule/pending-records.js'
+} from '#actors/log/schedule/protocol.js'
 import { Scheduler } from '#actors/log/schedule/scheduler.js'
 import { seededRandom } from '#actors/testkit/random.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'

@@ -1,6 +1,6 @@
 import { SCHEDULE_CANCELS_MAX } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import type { ItemOutcome } from '#actors/log/common/schedule.js'
+import type { ItemOutcome } from '#actors/log/schedule/protocol.js'
 import { encodeEntry } from '#actors/log/schedule/schedule-format.js'
 import { ScheduleState } from '#actors/log/schedule/schedule-state.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'

@@ -7,7 +7,7 @@ import {
 import { AggregatorRegistry, Gauge, type OpenMetricsContentType, Registry } from 'prom-client'
 import { describe, expect, test, vi } from 'vitest'
 import { actorMetrics, observeActors } from '#actors/index.js'
-import { measureQueues } from '#actors/log/common/queue-stats.js'
+import { measureQueues } from '#actors/log/stats/queue-stats.js'
 import { measurementsOf } from '#actors/views/measurements.js'
 import { openLog } from '../log/fixture.js'
 import { actorUrl, startSystem, type TallyModule } from './fixture.js'

@@ -10,9 +10,9 @@ import {
   TRANSACTION_BATCHES_MAX,
 } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import type { TransactionPort, TransactionRequest } from '#actors/log/common/transactions.js'
 import { TransactionCoordinator } from '#actors/log/transaction/coordinator.js'
 import { storedNames } from '#actors/log/transaction/ledger.js'
+import type { TransactionPort, TransactionRequest } from '#actors/log/transaction/protocol.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 const MINUTE_MS = 60_000

@@ -10,10 +10,10 @@ import {
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
-import type { PartitionProducer, TargetedRecords, TransactionPort } from '#actors/log/common/transactions.js'
 import { lostRangeError } from '#actors/log/common/visit-values.js'
 import { closedBatches, producerNameOf } from '#actors/log/transaction/closed-batches.js'
 import { TransactionCoordinator } from '#actors/log/transaction/coordinator.js'
+import type { PartitionProducer, TargetedRecords, TransactionPort } from '#actors/log/transaction/protocol.js'
 import { fenceProducer, MemoryPartition } from '#actors/testkit/memory-partition.js'
 import { seededRandom } from '#actors/testkit/random.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'

@@ -2,7 +2,7 @@
 
 import { encodeCursor, systemErrorCode } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import type { KafkaSender, ProducerEpoch } from '#actors/log/common/transactions.js'
+import type { KafkaSender, ProducerEpoch } from '#actors/log/transaction/protocol.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { LedgerWorld, recordFor, TOPICS } from './ledger-world.js'
 import { numbers } from './support.js'

@@ -1,4 +1,8 @@
-import { isFeatureRequest, isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import {
+  isFeatureRequest,
+  isQueueChange,
+  type QueueRequest,
+} from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import { type Clock, type Remote, systemErrorCode, type Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
 import { needsRelease } from '../metadata/features.js'

@@ -1,7 +1,7 @@
 // The binary protocol connections of clients and commands to this node, with their memory limits and backpressure.
 
 import type { Socket } from 'node:net'
-import { isQueuePoll, type QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import { isQueuePoll, type QueueRequest } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import {
   type AnswerMessage,
   answerCall,

@@ -1,10 +1,10 @@
 // Collects a node's metrics (docs/reference/metrics.md).
 
 import { actorMetrics } from '@walrus-log/actors'
-import { BUFFER_METRICS } from '@walrus-log/actors/internal/log/common/buffer-metrics.js'
-import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
-import { type HistogramSuffix, QUEUE_METRICS } from '@walrus-log/actors/internal/log/common/queue-metrics.js'
-import { measureQueues } from '@walrus-log/actors/internal/log/common/queue-stats.js'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
+import { BUFFER_METRICS } from '@walrus-log/actors/internal/log/stats/buffer-metrics.js'
+import { type HistogramSuffix, QUEUE_METRICS } from '@walrus-log/actors/internal/log/stats/queue-metrics.js'
+import { measureQueues } from '@walrus-log/actors/internal/log/stats/queue-stats.js'
 import { measureDisk } from '@walrus-log/core'
 import type { Actors } from '../machine.js'
 import { partitionOf } from '../metadata/catalog.js'

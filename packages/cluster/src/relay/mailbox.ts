@@ -1,4 +1,4 @@
-import type { Parcel, RelayReply } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { Parcel, RelayReply } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 
 /** The limit on the mail that waits for one sender or shard. Beyond it, a sender uses the log, which is the better buffer. */
 const MAILBOX_BYTES_MAX = 8 * 1024 * 1024

@@ -1,4 +1,4 @@
-import type { Parcel, RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { Parcel, RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { bytesOf, Mailbox, RELAY_BYTES_MAX, type RelayUsage, type ShardPosition } from './mailbox.js'
 
 /** A shard that takes no mail, or whose check is not over, is dropped after this many ticks. Its senders then use the inbox, whose lag shows it. */
@@ -24,7 +24,7 @@ interface HeldAnswers {
 }
 
 /**
- * The relay of one partition. See `actors/log/common/relay.ts`. Pure.
+ * The relay of one partition. See `actors/log/forward/protocol/relay.ts`. Pure.
  *
  * Invariants: no producer of the partition has been opened here since the offer of `#shard`, and the shard has appended since its offer. So as
  * long as this process leads the partition, no later shard has begun. Without a `#shard`, all `#senders` are waiting to join.

@@ -1,4 +1,4 @@
-import { isRelayRequest, type RelayReply } from '@walrus-log/actors/internal/log/common/relay.js'
+import { isRelayRequest, type RelayReply } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { type Clock, type PoolGauge, type PoolGauges, type Timer, WalrusError } from '@walrus-log/core'
 import { RELAY_BYTES_MAX, type RelayUsage } from './mailbox.js'
 import { type Confirm, PartitionRelay } from './partition-relay.js'

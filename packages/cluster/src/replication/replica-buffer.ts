@@ -1,6 +1,6 @@
 // Enforces `bufferBytes` at a partition leader, whatever its clients know.
 
-import { OVERSHOOT_BYTES_MAX } from '@walrus-log/actors/internal/log/common/buffer.js'
+import { OVERSHOOT_BYTES_MAX } from '@walrus-log/actors/internal/log/buffer/protocol.js'
 import {
   batchProducerEpoch,
   batchProducerId,

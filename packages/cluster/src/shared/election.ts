@@ -1,4 +1,4 @@
-import type { Mirroring } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type { Mirroring } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import {
   type AnswerMessage,
   backoffMs,

@@ -1,5 +1,5 @@
 import { storeFencedError } from '@walrus-log/actors/internal/log/common/errors.js'
-import type { OwnerState, SentEvent } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type { OwnerState, SentEvent } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import { unmirroredOwnerError } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import { encodeError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'

@@ -1,4 +1,9 @@
-import type { OwnerState, OwnerUpdate, SentEvent, SharedCalls } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type {
+  OwnerState,
+  OwnerUpdate,
+  SentEvent,
+  SharedCalls,
+} from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import { encodeError, systemErrorCode } from '@walrus-log/core'
 import type { OwnerLink } from './election.js'
 import type { HostMirror } from './host-mirror.js'

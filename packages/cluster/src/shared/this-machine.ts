@@ -15,7 +15,7 @@ import fs from 'node:fs'
 import type net from 'node:net'
 import path from 'node:path'
 import { types } from 'node:util'
-import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type { Mirroring, SharedLogData } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 // Not loaded on demand: a thread remembers a failed import, so a passing `EMFILE` would keep the process from ever taking over.
 import { canLoadParts, readHello, ServedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import {

@@ -1,7 +1,7 @@
 // Rare paths of the relay's two ends, on a simulated shared log.
 
 import { defineJournaledActor, type Walrus } from '@walrus-log/actors'
-import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Relays } from '#cluster/relay/relays.js'
 import { scene } from '../shared/two-processes.js'

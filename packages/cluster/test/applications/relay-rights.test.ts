@@ -1,5 +1,8 @@
 import { defineJournaledActor, type Walrus } from '@walrus-log/actors'
-import { encodeRelayedBatch, type RelayedMessage } from '@walrus-log/actors/internal/log/common/relayed-messages.js'
+import {
+  encodeRelayedBatch,
+  type RelayedMessage,
+} from '@walrus-log/actors/internal/log/forward/protocol/relayed-messages.js'
 import { pack } from '@walrus-log/actors/internal/log/values/msgpack.js'
 import { expect, test } from 'vitest'
 import { entityRights } from '#cluster/security/rights.js'

@@ -1,4 +1,4 @@
-import { decodeRelayedBatch } from '@walrus-log/actors/internal/log/common/relayed-messages.js'
+import { decodeRelayedBatch } from '@walrus-log/actors/internal/log/forward/protocol/relayed-messages.js'
 import type { ClusterDestination } from '#cluster/client/cluster-destination.js'
 
 /** Counts how messages to entities leave their processes, and how often a process changes ways for a partition. */

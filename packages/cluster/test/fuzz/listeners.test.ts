@@ -1,7 +1,7 @@
 // Sends mutated greetings, calls and text requests to every listener of a simulated, secured node.
 
 import assert from 'node:assert/strict'
-import type { RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { encodeCursor, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import type { NodeCalls } from '#cluster/net/calls/node-calls.js'

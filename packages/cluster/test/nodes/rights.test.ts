@@ -1,6 +1,6 @@
 // These tests are generated from the table of rights. Each call is sent to a secured node with every kind of bad credentials.
 
-import type { TransactionRequest } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TransactionRequest } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import { encodeCursor, NAMED_PRODUCER_ID_MIN, type Remote, STAGING_TOPIC } from '@walrus-log/core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'

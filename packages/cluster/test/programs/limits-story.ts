@@ -1,4 +1,4 @@
-import type { TargetedRecords } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TargetedRecords } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import { BATCH_HEADER_BYTES, encodeBatch, systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../core/test/support/random.js'
 import { oneOf } from '../world/events.js'

@@ -2,7 +2,7 @@ import {
   decodeRelayedBatch,
   encodeRelayedBatch,
   type RelayedBatch,
-} from '@walrus-log/actors/internal/log/common/relayed-messages.js'
+} from '@walrus-log/actors/internal/log/forward/protocol/relayed-messages.js'
 import { expect, test } from 'vitest'
 import { below, randomOf, SEED } from '../../../core/test/support/random.js'
 

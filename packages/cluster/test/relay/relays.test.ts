@@ -1,8 +1,8 @@
-// The relays of an owner or a node, on virtual time. `actors/log/common/relay.ts` describes the protocol.
+// The relays of an owner or a node, on virtual time. `actors/log/forward/protocol/relay.ts` describes the protocol.
 
 import assert from 'node:assert/strict'
 import { setImmediate as settle } from 'node:timers/promises'
-import type { Parcel, RelayReply } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { Parcel, RelayReply } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { describe, expect, test } from 'vitest'
 import { RELAY_BYTES_MAX } from '#cluster/relay/mailbox.js'
 import { Relays } from '#cluster/relay/relays.js'

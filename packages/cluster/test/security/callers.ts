@@ -1,4 +1,4 @@
-import type { TransactionRequest } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TransactionRequest } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import {
   BATCH_HEADER_BYTES,
   type CursorEntry,

@@ -1,4 +1,4 @@
-import { encodeRelayedBatch } from '@walrus-log/actors/internal/log/common/relayed-messages.js'
+import { encodeRelayedBatch } from '@walrus-log/actors/internal/log/forward/protocol/relayed-messages.js'
 import { pack } from '@walrus-log/actors/internal/log/values/msgpack.js'
 import { CursorTable, encodeCursor, NAMED_PRODUCER_ID_MIN, type TopicRequest, tallyEntry } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'

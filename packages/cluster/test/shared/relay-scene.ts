@@ -1,7 +1,7 @@
 // Entities on a simulated shared log. The owner, the runner and the sender are three processes.
 
 import { defineJournaledActor, type EntitiesOptions, type OpenOptions, type Walrus } from '@walrus-log/actors'
-import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { RelayReply, RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { sleep } from '@walrus-log/actors/internal/runtime/timers.js'
 import { expect, onTestFinished, vi } from 'vitest'
 import { Relays } from '#cluster/relay/relays.js'

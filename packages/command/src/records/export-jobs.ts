@@ -1,7 +1,12 @@
 // Exports a queue. Its records would not do: they include finished jobs and duplicates, and lack the jobs that were copied into entries.
 
 import type { Codec, JobQueue } from '@walrus-log/actors'
-import type { JobHeader, JobRecord, QueueSettings, SentJob } from '@walrus-log/actors/internal/log/common/queue.js'
+import type {
+  JobHeader,
+  JobRecord,
+  QueueSettings,
+  SentJob,
+} from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import { systemErrorCode, toUtf8, WalrusError } from '@walrus-log/core'
 import { packValue, QUEUE_HEADER, unpackValue } from '@walrus-log/ingest/internal/export-parts.js'
 import type { CommandContext } from '../context.js'

@@ -1,7 +1,7 @@
 // The application side of an embedded listener: starts the listener thread, and runs the application's hooks on its behalf.
 
 import type { Walrus, WalrusHandle } from '@walrus-log/actors'
-import type { LogOwnership } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type { LogOwnership } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import { inNoContext } from '@walrus-log/actors/internal/runtime/async-context.js'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { WalrusHandle } from '@walrus-log/actors'
-import type { LogOwnership, OwnerState } from '@walrus-log/actors/internal/log/common/sharing.js'
+import type { LogOwnership, OwnerState } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import { systemErrorCode, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
 import { advertisedAddress, type ListenerSettings } from './options.js'
 

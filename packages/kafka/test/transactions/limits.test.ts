@@ -1,8 +1,8 @@
 // Tests the coordinator's limits, on a virtual clock and logs that discard their records.
 
-import type { TargetedRecords, TransactionPort } from '@walrus-log/actors/internal/log/common/transactions.js'
 import { TransactionCoordinator } from '@walrus-log/actors/internal/log/transaction/coordinator.js'
 import { storedNames } from '@walrus-log/actors/internal/log/transaction/ledger.js'
+import type { TargetedRecords, TransactionPort } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import {
   type Cursors,
   CursorTable,

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { backoffMs, type FailureWarnings, isDenial, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
-import { awaitEnd } from '../../log/common/giving-up.js'
-import type { CallOptions } from '../../log/common/options.js'
+import type { CallOptions } from '../../log/common/call-options.js'
+import { awaitEnd } from '../../log/common/call-options.js'
 import type { Consumer } from '../../log/groups/consumer.js'
 import { partitionSignalOf } from '../../log/groups/each/call-signals.js'
 import {

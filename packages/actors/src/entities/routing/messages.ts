@@ -16,7 +16,7 @@
 //   7. A draining shard accepts only messages from entities. The others reach the next shard through step 4.
 //   8. A subscription's record for a shard in the same thread skips the inbox, and usually the answers too (`local-inbox.ts`).
 //
-// While the shard serves at a relay (`log/common/relay.ts`), the same messages and answers take that way instead:
+// While the shard serves at a relay (`log/forward/protocol/relay.ts`), the same messages and answers take that way instead:
 //
 //   9. A sender uses one way at a time, and sends all its unanswered messages again when it changes ways. Step 6 keeps them in order.
 //  10. The shard appends each answer too, but usually relays it without waiting for that. A sender confirms its answers only for a shard of

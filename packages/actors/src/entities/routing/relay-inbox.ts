@@ -1,8 +1,8 @@
 // The shard's end of the relay. `messages.ts` describes the protocol.
 
 import { backoffMs } from '@walrus-log/core'
-import type { Parcel } from '../../log/common/relay.js'
-import { decodeRelayedBatch, type RelayedMessage } from '../../log/common/relayed-messages.js'
+import type { Parcel } from '../../log/forward/protocol/relay.js'
+import { decodeRelayedBatch, type RelayedMessage } from '../../log/forward/protocol/relayed-messages.js'
 import { pack, unpack } from '../../log/values/msgpack.js'
 import { inNoContext } from '../../runtime/async-context.js'
 import type { Alarm } from '../../runtime/timer-queue.js'

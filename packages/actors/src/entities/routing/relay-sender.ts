@@ -1,6 +1,10 @@
 import type { WalrusError } from '@walrus-log/core'
-import type { Parcel, RelayReply, RelayRequest } from '../../log/common/relay.js'
-import { encodeRelayedBatch, MESSAGE_HEAD_BYTES, type RelayedMessage } from '../../log/common/relayed-messages.js'
+import type { Parcel, RelayReply, RelayRequest } from '../../log/forward/protocol/relay.js'
+import {
+  encodeRelayedBatch,
+  MESSAGE_HEAD_BYTES,
+  type RelayedMessage,
+} from '../../log/forward/protocol/relayed-messages.js'
 import { unpack } from '../../log/values/msgpack.js'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { Alarm } from '../../runtime/timer-queue.js'

@@ -1,5 +1,5 @@
 import type { WalrusError } from '@walrus-log/core'
-import type { Parcel, RelayReply, RelayRequest } from '../../log/common/relay.js'
+import type { Parcel, RelayReply, RelayRequest } from '../../log/forward/protocol/relay.js'
 
 /** A session ends rather than have more bytes than this on their way, as when its forwarding thread is stuck. */
 const UNANSWERED_BYTES_MAX = 16 * 1024 * 1024
@@ -10,7 +10,7 @@ export interface SessionUser {
   onEnded(): void
 }
 
-/** A sender's or a shard's session with a relay. See `log/common/relay.ts`. Pure. */
+/** A sender's or a shard's session with a relay. See `log/forward/protocol/relay.ts`. Pure. */
 export class RelaySession {
   readonly id: number
   /** The number of the next request. */

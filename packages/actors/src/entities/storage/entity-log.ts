@@ -2,7 +2,7 @@
 // implements it for a log on one host or in a cluster. The simulation tests implement it in memory.
 
 import { type Assignment, WalrusError } from '@walrus-log/core'
-import type { RelayReply, RelayRequest } from '../../log/common/relay.js'
+import type { RelayReply, RelayRequest } from '../../log/forward/protocol/relay.js'
 import type { AcceptedDamage } from '../../log/read/accepted-damage.js'
 import type { KeyVisitor } from '../../log/read/batch.js'
 import type { RecordLookup } from '../../log/read/record-lookup.js'

@@ -1,4 +1,4 @@
-import type { CallOptions } from '../../log/common/options.js'
+import type { CallOptions } from '../../log/common/call-options.js'
 import type { AskOptions } from '../../system/kernel/ref.js'
 import type { PendingReminder } from './reminder-set.js'
 

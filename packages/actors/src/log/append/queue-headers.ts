@@ -1,8 +1,8 @@
 import { WalrusError } from '@walrus-log/core'
-import { dueMsOf, jobHeaderError } from '../common/job-headers.js'
-import { type JobHeader, MAY_REVISE, QUEUE_HEADER } from '../common/queue.js'
 import { REDRIVEN_HEADER } from '../common/redrive.js'
-import { DUE_HEADER, JOB_HEADER, MANUAL_HEADER } from '../common/schedule.js'
+import { dueMsOf, jobHeaderError } from '../queue/protocol/job-headers.js'
+import { type JobHeader, MAY_REVISE, QUEUE_HEADER } from '../queue/protocol/messages.js'
+import { DUE_HEADER, JOB_HEADER, MANUAL_HEADER } from '../schedule/protocol.js'
 import { EncodedHeaders } from '../values/codec.js'
 import { pack, unpack } from '../values/msgpack.js'
 

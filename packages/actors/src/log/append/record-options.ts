@@ -1,8 +1,8 @@
 import { types } from 'node:util'
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
-import { NO_RECORD_OPTIONS, type RecordOptions } from '../common/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
+import { NO_RECORD_OPTIONS, type RecordOptions } from './producer-options.js'
 import { headersForQueue } from './queue-headers.js'
 
 /**

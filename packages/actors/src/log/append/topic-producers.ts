@@ -1,9 +1,9 @@
 import type { TopicConfig } from '@walrus-log/core'
 import { type LogClient, randomProducerId } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import type { ProducerOptions } from '../common/options.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { Producer } from './producer.js'
+import type { ProducerOptions } from './producer-options.js'
 import { ShortLivedProducers } from './short-lived-producers.js'
 
 /** A thread that creates more producers than this for one topic probably does not keep them. */

@@ -1,5 +1,6 @@
 import { processWarning } from '@walrus-log/core'
-import type { CallOptions, RecordOptions } from '../common/options.js'
+import type { CallOptions } from '../common/call-options.js'
+import type { RecordOptions } from './producer-options.js'
 
 // Unknown record options cause a warning instead of an error, because an application may pass a whole record as the options.
 

@@ -15,11 +15,11 @@ import {
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { TopicPlace } from '../client/place.js'
 import { ringClients } from '../client/ring-clients.js'
-import { type BufferFill, type BufferStats, roomOf } from '../common/buffer.js'
-import { Credit } from '../common/credit.js'
 import { SharedPartition } from '../common/shared-partition.js'
-import type { TopicBufferStats } from '../common/stats.js'
+import type { TopicBufferStats } from '../stats/stats.js'
+import { Credit } from './credit.js'
 import { type BufferKey, bufferStats, TRIM_MS } from './keeper.js'
+import { type BufferFill, type BufferStats, roomOf } from './protocol.js'
 
 export interface BufferWatchOptions {
   memory: SharedMemory

@@ -1,6 +1,6 @@
 import { HEADER_END_MARKS_AT } from '../../runtime/memory/layout.js'
-import { partitionLosses } from '../common/losses.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import { partitionLosses } from '../forward/protocol/losses.js'
 import type { LogClient } from './log-client.js'
 import type { TopicPlace } from './place.js'
 

@@ -11,9 +11,9 @@ import type {
   Share,
 } from '@walrus-log/core'
 import type { CursorEvent } from '../common/events.js'
-import type { ConsumeFrom } from '../common/options.js'
-import type { GroupDeliveries } from '../common/stats.js'
-import type { KafkaTransactionCalls } from '../common/transactions.js'
+import type { ConsumeFrom } from '../common/read-range.js'
+import type { GroupDeliveries } from '../stats/stats.js'
+import type { KafkaTransactionCalls } from '../transaction/protocol.js'
 import type { TopicPlace } from './place.js'
 
 /*

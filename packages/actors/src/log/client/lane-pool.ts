@@ -4,8 +4,8 @@
 import { type PoolGauge, type Timer, WalrusError } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { after } from '../../runtime/timers.js'
-import { poolsOf } from '../common/pools.js'
 import { laneUses } from '../lanes/lane-table.js'
+import { poolsOf } from '../stats/pools.js'
 import type { TopicPlace } from './place.js'
 
 /** A producer that the application has created. */

@@ -1,5 +1,5 @@
 import { type Timer, WalrusError } from '@walrus-log/core'
-import { logLosses, partitionLosses } from '../common/losses.js'
+import { logLosses, partitionLosses } from '../forward/protocol/losses.js'
 import type { LogClient } from './log-client.js'
 import type { TopicPlace } from './place.js'
 

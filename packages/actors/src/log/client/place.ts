@@ -1,5 +1,5 @@
 import type { Divergence, TopicConfig } from '@walrus-log/core'
-import type { PartitionFiles } from '../common/segment-readers.js'
+import type { PartitionFiles } from '../pool/segment-readers.js'
 
 /** The location of an open partition: its slot in shared memory, its writer and its directory. */
 export interface PartitionPlace extends PartitionFiles {

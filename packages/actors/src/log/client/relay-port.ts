@@ -9,11 +9,17 @@ import {
   WRITER_FAILED_AT,
   writerAt,
 } from '../../runtime/memory/layout.js'
-import type { DistantPartition } from '../common/destination.js'
 import { closedError } from '../common/errors.js'
 import type { ThreadChannel } from '../common/machine.js'
-import type { RelayedRequest } from '../common/queue.js'
-import { RELAY_RESET, type RelayCalls, type RelayReply, type RelayRequest, relayChannelName } from '../common/relay.js'
+import type { DistantPartition } from '../forward/protocol/destination.js'
+import {
+  RELAY_RESET,
+  type RelayCalls,
+  type RelayReply,
+  type RelayRequest,
+  relayChannelName,
+} from '../forward/protocol/relay.js'
+import type { RelayedRequest } from '../queue/protocol/messages.js'
 import type { LogClient, QueueRoute } from './log-client.js'
 import { ringClients } from './ring-clients.js'
 import { shortcutOf } from './shortcut.js'

@@ -2,8 +2,8 @@
 
 import type { ReadPosition, Region } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { DistantPartition } from '../common/destination.js'
-import type { RelayReply, RelayRequest } from '../common/relay.js'
+import type { DistantPartition } from '../forward/protocol/destination.js'
+import type { RelayReply, RelayRequest } from '../forward/protocol/relay.js'
 import type { DirectSender } from '../lanes/partition-lane.js'
 import type { WindowContent } from '../pool/window-content.js'
 import type { PartitionPlace } from './place.js'

@@ -5,7 +5,7 @@ import { EventedDoorbell } from '../../runtime/lanes/doorbell.js'
 import { HEADER_STORE_AT, STORE_DOORBELL_AT, STORE_FENCED, STORE_WANTED_AT } from '../../runtime/memory/layout.js'
 import { type SharedBuffers, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SharedPartition } from '../common/shared-partition.js'
-import type { LinkPlace, LogLink, LogNotice } from '../common/store.js'
+import type { LinkPlace, LogLink, LogNotice } from '../store/store.js'
 
 export default function openLink({ port, buffers }: LinkPlace): LogLink {
   const memory = new SharedMemory(buffers as SharedBuffers)

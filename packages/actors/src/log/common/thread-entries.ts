@@ -4,7 +4,7 @@
 import { usableCores } from '@walrus-log/core'
 import { entryUrl } from '../../runtime/entries.js'
 import { startThread, THREAD_STOPPED, threadPort } from '../../runtime/threads/start-thread.js'
-import type { LogOptions } from './options.js'
+import type { LogOptions } from '../host/log-options.js'
 import { type LentThread, lendThread } from './spare-threads.js'
 
 type ThreadKind = 'writer' | 'sync' | 'forwarder'

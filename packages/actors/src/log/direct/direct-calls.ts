@@ -1,8 +1,8 @@
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
-import type { DistantPartition } from '../common/destination.js'
-import type { QueueRequest } from '../common/queue.js'
-import type { RelayReply, RelayRequest } from '../common/relay.js'
-import type { ScheduleTarget } from '../common/schedule.js'
+import type { DistantPartition } from '../forward/protocol/destination.js'
+import type { RelayReply, RelayRequest } from '../forward/protocol/relay.js'
+import type { QueueRequest } from '../queue/protocol/messages.js'
+import type { ScheduleTarget } from '../schedule/protocol.js'
 import { pack, unpack } from '../values/msgpack.js'
 import * as frames from './frames.js'
 

@@ -9,7 +9,7 @@
 
 import { types } from 'node:util'
 import { align8 } from '@walrus-log/core'
-import type { DistantPartition, PartitionEnds } from '../common/destination.js'
+import type { DistantPartition, PartitionEnds } from '../forward/protocol/destination.js'
 
 /** One end of a connection. Frames arrive in order, and none is lost unless the connection ends. */
 export interface DirectChannel {

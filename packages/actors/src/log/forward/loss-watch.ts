@@ -10,11 +10,11 @@ import {
 import { HEADER_LOSSES_AT } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { ringClients } from '../client/ring-clients.js'
-import type { Destination, DistantPartition, OpenedTopic } from '../common/destination.js'
-import { lossEpochOf, storedGeneration } from '../common/losses.js'
 import { endReading, SharedPartition } from '../common/shared-partition.js'
-import type { TransactionReply, TransactionRequest } from '../common/transactions.js'
+import type { TransactionReply, TransactionRequest } from '../transaction/protocol.js'
 import type { ForwardedPartition } from './messages.js'
+import type { Destination, DistantPartition, OpenedTopic } from './protocol/destination.js'
+import { lossEpochOf, storedGeneration } from './protocol/losses.js'
 
 type TopicKey = Pick<DistantPartition, 'topic' | 'createdMs'>
 

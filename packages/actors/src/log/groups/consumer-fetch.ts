@@ -4,10 +4,10 @@
 import { systemErrorCode, whenAborted } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import { isOutage } from '../client/outages.js'
-import { type ConsumeWait, checkConsumeWait, type FilledConsumerOptions } from '../common/options.js'
 import type { LogRecord } from '../read/batch.js'
 import { readLimitsOf } from './assigned-partitions.js'
 import { type ConsumerCalls, consumerClosedError, unlessAbortedBefore } from './consumer-calls.js'
+import { type ConsumeWait, checkConsumeWait, type FilledConsumerOptions } from './consumer-options.js'
 import type { ConsumerSession } from './consumer-session.js'
 import type { PartitionWatch } from './partition-watch.js'
 

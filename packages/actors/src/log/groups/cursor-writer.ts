@@ -15,8 +15,8 @@ import { currentPartitions } from '../client/added-partitions.js'
 import type { CursorLogPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { logLosses, storedGeneration } from '../common/losses.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import { logLosses, storedGeneration } from '../forward/protocol/losses.js'
 
 /** With `tally`, the partition's tally of dropped records is written instead of its cursor. */
 type Commit = Omit<CursorEntry, 'version'> & { tally?: DropTally }

@@ -3,7 +3,7 @@
 import { CLIENT_LIFE_AT, clientAt } from '../../runtime/memory/layout.js'
 import type { KafkaListenerCalls } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
-import type { KafkaTerm, KafkaTransactionCalls } from '../common/transactions.js'
+import type { KafkaTerm, KafkaTransactionCalls } from '../transaction/protocol.js'
 import { GroupClient } from './group-client.js'
 
 export interface KafkaGroupClient {

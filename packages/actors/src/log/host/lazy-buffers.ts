@@ -1,9 +1,9 @@
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { Credit } from '../buffer/credit.js'
+import type { BufferFill } from '../buffer/protocol.js'
 import type { BufferWatch } from '../buffer/watch.js'
 import type { TopicStats } from '../client/calls.js'
 import type { TopicPlace } from '../client/place.js'
-import type { BufferFill } from '../common/buffer.js'
-import { Credit } from '../common/credit.js'
 import type { Machine } from '../common/machine.js'
 
 const RELOAD_MS = 1000

@@ -2,9 +2,9 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ControlCalls } from '../client/calls.js'
 import type { HostPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
-import type { LogOwnership } from '../common/sharing.js'
-import type { InspectedLog, WalrusStats } from '../common/stats.js'
-import type { OpenStore } from '../common/store.js'
+import type { LogOwnership } from '../forward/protocol/sharing.js'
+import type { InspectedLog, WalrusStats } from '../stats/stats.js'
+import type { OpenStore } from '../store/store.js'
 
 export interface HostedLog {
   client: LogClient

@@ -2,8 +2,8 @@ import { isInternalTopic, type PoolGauge, WalrusError } from '@walrus-log/core'
 import { PARTITIONS_OPEN_MAX } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
-import { poolsOf } from '../common/pools.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import { poolsOf } from '../stats/pools.js'
 
 /** How long to wait before reusing a closed partition's memory. The sync and store threads learn of the close asynchronously. */
 const REUSE_DELAY_MS = 60_000

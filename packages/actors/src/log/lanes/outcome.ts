@@ -9,7 +9,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { ownerTimeoutError, storeFencedError, topicFullError } from '../common/errors.js'
-import { readDenial } from '../common/shared-denials.js'
+import { readDenial } from '../forward/protocol/shared-denials.js'
 
 /**
  * A batch's outcome is the number in its acknowledgement slot: its base offset, or a negative number that encodes why it was rejected. A

@@ -11,10 +11,10 @@ import {
   whenAborted,
 } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
-import { abortSignal } from '../common/options.js'
-import { isUrl } from '../common/store-options.js'
+import { abortSignal } from '../common/call-options.js'
 import type { BackupTask } from '../pool/backup-task.js'
 import { ReaderPool } from '../pool/reader-pool.js'
+import { isUrl } from '../store/store-options.js'
 
 /** Options of `walrus.backup`. */
 export type BackupOptions = {

@@ -15,8 +15,8 @@ import {
 } from '@walrus-log/core'
 import { performance } from '../../runtime/timers.js'
 import { loadFileSystem } from '../common/file-system.js'
-import { segmentReaderOf } from '../common/segment-readers.js'
 import { fillAhead } from './read-ahead.js'
+import { segmentReaderOf } from './segment-readers.js'
 import type { WindowRingMemory } from './window-ring.js'
 
 /** Reads a partition's batches into shared memory: see `SegmentReader.fill`. */

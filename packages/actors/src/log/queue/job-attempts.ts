@@ -1,7 +1,7 @@
 // The diagnostics channel on which workers publish their attempts.
 
 import { type Channel, channel } from 'node:diagnostics_channel'
-import type { AttemptOutcome } from '../common/queue.js'
+import type { AttemptOutcome } from './protocol/messages.js'
 
 /**
  * The message of the diagnostics channel `walrus-log:job:attempt`. A worker publishes one as soon as it has an attempt's outcome, before

@@ -1,10 +1,10 @@
 // What a handler gets and returns, in the worker's thread or in one of its own. Such a thread loads nothing else of the queue.
 
 import { invalidOption, Region, WalrusError } from '@walrus-log/core'
-import { DELAY_WORDS, isDelay, ownBytes, SAVED_BYTES_MAX } from '../common/job-bounds.js'
-import { PROGRESS_BYTES_MAX, RESULT_BYTES_MAX } from '../common/queue.js'
 import type { ValueCodec } from '../values/codec.js'
 import { pack, unpack } from '../values/msgpack.js'
+import { DELAY_WORDS, isDelay, ownBytes, SAVED_BYTES_MAX } from './protocol/job-bounds.js'
+import { PROGRESS_BYTES_MAX, RESULT_BYTES_MAX } from './protocol/messages.js'
 import type { WorkContext } from './queue-options.js'
 
 /** A `JobRun`, or its stand-in in a job's own thread. Values are in msgpack. */

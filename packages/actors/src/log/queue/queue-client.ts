@@ -7,6 +7,8 @@ import type { LogClient } from '../client/log-client.js'
 import { isOutage, pauseForStore } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { RelayPort } from '../client/relay-port.js'
+import type { OpenConsumer } from '../groups/group-client.js'
+import { LoneAdds } from './lone-adds.js'
 import {
   fullQueueRemedy,
   JOBS_MAX,
@@ -16,9 +18,7 @@ import {
   REQUEST_JOBS_MAX,
   type SentCounts,
   type SentJob,
-} from '../common/queue.js'
-import type { OpenConsumer } from '../groups/group-client.js'
-import { LoneAdds } from './lone-adds.js'
+} from './protocol/messages.js'
 
 /** A service that nobody calls does not run. After so many adds it is called anyway, so that a takeover finds few that it has not indexed. */
 const UNASKED_MAX = 4096

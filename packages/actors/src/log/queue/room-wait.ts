@@ -2,7 +2,7 @@ import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { performance } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
 import { areNodesFull } from '../client/outages.js'
-import type { SentStatus } from '../common/queue.js'
+import type { SentStatus } from './protocol/messages.js'
 import type { QueueClient } from './queue-client.js'
 
 /** A pause lasts as long as the disk has been full, within these limits. A hook's pause and its call must together be shorter than `CONFIRM_MS`. */

@@ -25,9 +25,9 @@ import {
 } from '../client/topic-updates.js'
 import { readOnlyError, unknownTopicError } from '../common/errors.js'
 import { loadFileSystem } from '../common/file-system.js'
-import { requireNoStoreSettings } from '../common/store-options.js'
 import { connectToHost, type HostConnection } from '../host/attach/host-connection.js'
 import { copyLogHandle, type LogHandle, memoryOf } from '../host/attach/log-handle.js'
+import { requireNoStoreSettings } from '../store/store-options.js'
 import { RawPartition, type RawServices } from './raw-partition.js'
 import { RawReader } from './raw-reader.js'
 

@@ -1,7 +1,7 @@
 import { batchBaseOffset } from '@walrus-log/core'
-import type { PartitionEnds } from '../common/destination.js'
 import type { SharedPartition } from '../common/shared-partition.js'
 import { PUSH_BYTES_MAX } from '../direct/frames.js'
+import type { PartitionEnds } from '../forward/protocol/destination.js'
 import type { RawPartition } from './raw-partition.js'
 import type { Filled, RawReader } from './raw-reader.js'
 

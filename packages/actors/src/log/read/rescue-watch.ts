@@ -1,7 +1,7 @@
 import { type History, isDivergence, systemErrorCode } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { replacedRecordsError } from '../common/losses.js'
+import { replacedRecordsError } from '../forward/protocol/losses.js'
 
 /**
  * Stops a reader that follows a remote topic if records before its offset were lost. Otherwise the reader would skip the records that

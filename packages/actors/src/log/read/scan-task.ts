@@ -24,7 +24,7 @@ import {
 } from '@walrus-log/core'
 import { importDefault } from '../../runtime/threads/module-loader.js'
 import { loadFileSystem } from '../common/file-system.js'
-import { segmentReaderOf } from '../common/segment-readers.js'
+import { segmentReaderOf } from '../pool/segment-readers.js'
 import { codecOf } from '../values/codec.js'
 import { Batch } from './batch.js'
 import { visibleParts } from './control-records.js'

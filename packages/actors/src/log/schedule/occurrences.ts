@@ -2,6 +2,8 @@
 
 import { createHash } from 'node:crypto'
 import { epochAt, type History, isSameRecord } from '@walrus-log/core'
+import { encodeHeaders } from '../values/codec.js'
+import { unpack } from '../values/msgpack.js'
 import {
   DUE_HEADER,
   JOB_HEADER,
@@ -9,9 +11,7 @@ import {
   MANUAL_HEADER,
   type ScheduledRecord,
   scheduleId,
-} from '../common/schedule.js'
-import { encodeHeaders } from '../values/codec.js'
-import { unpack } from '../values/msgpack.js'
+} from './protocol.js'
 import type { StoredItem } from './schedule-format.js'
 
 /** The id that users see. Without the item, it is the generated id with its epoch. */

@@ -1,8 +1,8 @@
 // Lists pending records, both for the scheduler and for a read-only log, which follows the schedule's log without writing it.
 
 import { type History, inOrder, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
-import { type PendingQuery, type PendingReply, recordPartBytes, type ScheduleLog } from '../common/schedule.js'
 import { idOf } from './occurrences.js'
+import { type PendingQuery, type PendingReply, recordPartBytes, type ScheduleLog } from './protocol.js'
 import { NEVER_MS, type StoredItem } from './schedule-format.js'
 import { keyOf } from './schedule-state.js'
 import { isDamage, ScheduleStore, unlessDamaged } from './schedule-store.js'

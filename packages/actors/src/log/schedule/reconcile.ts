@@ -17,8 +17,8 @@ import {
   Region,
 } from '@walrus-log/core'
 import { nextOccurrence } from '../../runtime/calendar.js'
-import type { ScheduledRecord } from '../common/schedule.js'
 import { idOf, isMapOrNull, type OccurrenceMark, occurrenceIn, recordOf } from './occurrences.js'
+import type { ScheduledRecord } from './protocol.js'
 import { findItem } from './request-plan.js'
 import { type IntentPart, itemBytes, type Occurrence, type StoredItem } from './schedule-format.js'
 import type { TopicSchedule } from './schedule-state.js'

@@ -3,6 +3,8 @@
 import { type History, isSameRecord, refusesAppends, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { checkCalendar, nextOccurrence } from '../../runtime/calendar.js'
 import type { DueClock } from '../../runtime/due-alarm.js'
+import { hashOfName, type NameHash } from './name-index.js'
+import { idOf, isMapOrNull, recordOf } from './occurrences.js'
 import {
   NO_ID,
   noSuchPartitionError,
@@ -12,9 +14,7 @@ import {
   type ScheduledRecord,
   type ScheduleItem,
   type ScheduleRequest,
-} from '../common/schedule.js'
-import { hashOfName, type NameHash } from './name-index.js'
-import { idOf, isMapOrNull, recordOf } from './occurrences.js'
+} from './protocol.js'
 import { encodeItem, itemBytes, NEVER_MS, type RequestEffects, type StoredItem } from './schedule-format.js'
 import { keyOf, type TopicSchedule } from './schedule-state.js'
 import { type ItemReader, type ScheduleStore, unlessDamaged } from './schedule-store.js'

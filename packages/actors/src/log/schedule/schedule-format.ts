@@ -9,7 +9,7 @@ import {
   type ScheduledRecord,
   type ScheduleReply,
   type ScheduleTarget,
-} from '../common/schedule.js'
+} from './protocol.js'
 
 export interface StoredRepeat extends Repeat {
   /** The first occurrence of this schedule. */

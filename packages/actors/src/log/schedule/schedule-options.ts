@@ -8,8 +8,8 @@ import {
 } from '../../runtime/calendar.js'
 import * as z from '../../runtime/schema.js'
 import { isTracing } from '../../runtime/tracing/active-context.js'
-import { abortSignal, type CallOptions } from '../common/options.js'
-import { isScheduleId, noSuchPartitionError, SCHEDULE_ID_EXPECTED, type ScheduleItem } from '../common/schedule.js'
+import { abortSignal, type CallOptions } from '../common/call-options.js'
+import { isScheduleId, noSuchPartitionError, SCHEDULE_ID_EXPECTED, type ScheduleItem } from './protocol.js'
 
 /** Options of `topic.schedule`. Pass `at`, `afterMs`, `cron` or `everyMs`. With one of the last two, `at` or `afterMs` sets the start. */
 export interface ScheduleOptions extends CallOptions {

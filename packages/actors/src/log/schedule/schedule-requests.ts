@@ -18,9 +18,12 @@ import { queueMicrotask } from '../../runtime/timers.js'
 import { headersForQueue } from '../append/queue-headers.js'
 import type { LogClient, OpenProducer } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { signalOf } from '../common/giving-up.js'
+import type { CallOptions } from '../common/call-options.js'
+import { signalOf } from '../common/call-options.js'
 import { withKeyTextAndValue } from '../common/listed-records.js'
-import type { CallOptions } from '../common/options.js'
+import { SharedPartition } from '../common/shared-partition.js'
+import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
+import { unpack } from '../values/msgpack.js'
 import {
   DUE_HEADER,
   type ItemOutcome,
@@ -38,10 +41,7 @@ import {
   type ScheduleReply,
   type ScheduleRequest,
   scheduleId,
-} from '../common/schedule.js'
-import { SharedPartition } from '../common/shared-partition.js'
-import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
-import { unpack } from '../values/msgpack.js'
+} from './protocol.js'
 import {
   checkListOptions,
   checkScheduleOptions,

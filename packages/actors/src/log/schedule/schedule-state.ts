@@ -1,6 +1,6 @@
 import { DueIndex, type DueItems } from '../../runtime/due-index.js'
-import { type ItemOutcome, NO_ID, REPEAT_MS_MAX, type ScheduleTarget } from '../common/schedule.js'
 import { NameIndex, SLOT_FLOATS } from './name-index.js'
+import { type ItemOutcome, NO_ID, REPEAT_MS_MAX, type ScheduleTarget } from './protocol.js'
 import type {
   CheckpointPart,
   IntentPart,

@@ -9,8 +9,8 @@ import {
 } from '@walrus-log/core'
 import { KEPT_BYTES_MIN, noRoomError, reserveBytes } from '../common/disk-room.js'
 import { closedError } from '../common/errors.js'
-import { parseScheduleId, type ScheduleLog, type SchedulerPort } from '../common/schedule.js'
 import { type LostRange, lostRangeError, lostRangeOf, spanOf, visitValues } from '../common/visit-values.js'
+import { parseScheduleId, type ScheduleLog, type SchedulerPort } from './protocol.js'
 import {
   decodeEntry,
   decodeItem,

@@ -1,5 +1,7 @@
 import { backoffMs, epochAt, type PoolGauge, WalrusError } from '@walrus-log/core'
 import { closedError, deletedTopicError } from '../common/errors.js'
+import { RETRY_MS_MIN, ScheduleDelivery } from './delivery.js'
+import { listPending } from './pending-records.js'
 import type {
   PendingQuery,
   PendingReply,
@@ -7,10 +9,8 @@ import type {
   ScheduleRequest,
   SchedulerPort,
   ScheduleTarget,
-} from '../common/schedule.js'
-import { recordPartBytes, SCHEDULE_REMEDY } from '../common/schedule.js'
-import { RETRY_MS_MIN, ScheduleDelivery } from './delivery.js'
-import { listPending } from './pending-records.js'
+} from './protocol.js'
+import { recordPartBytes, SCHEDULE_REMEDY } from './protocol.js'
 import { checkRequest, RequestPlan } from './request-plan.js'
 import { clientKeyOf, keyOf, RECEIPTS_MAX, type ScheduleState } from './schedule-state.js'
 import { ScheduleStore } from './schedule-store.js'

@@ -1,5 +1,5 @@
 import { SCHEDULE_TOPIC } from '@walrus-log/core'
-import type { SchedulerPort, ScheduleTarget, TargetWriter } from '../common/schedule.js'
+import type { SchedulerPort, ScheduleTarget, TargetWriter } from './protocol.js'
 import { keyOf } from './schedule-state.js'
 
 /** If the port limits the number of writers, a writer that has been idle for this long is closed. */

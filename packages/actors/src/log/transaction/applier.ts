@@ -4,7 +4,7 @@
 // batches it has. Invariants: `#queue` is in sequence order; `#appliedTo <= #sequenceNext`.
 
 import { backoffMs, type PartitionKey, STAGING_TOPIC, type Timer, WalrusError } from '@walrus-log/core'
-import type { EncodedRecords, PartitionProducer, TransactionPort } from '../common/transactions.js'
+import type { EncodedRecords, PartitionProducer, TransactionPort } from './protocol.js'
 import { ROUND_BYTES, type Staging, type StagingItem, type StagingPart } from './staging.js'
 
 const RETRY_MS_MIN = 20

@@ -1,5 +1,5 @@
 import { ATTRIBUTE_THINNED, BATCH_HEADER_BYTES, closeBatch, Region, STAGING_TOPIC, stampBatch } from '@walrus-log/core'
-import type { EncodedRecords } from '../common/transactions.js'
+import type { EncodedRecords } from './protocol.js'
 
 /** The `producerId` with which the coordinator appends to a partition. */
 export const producerNameOf = (partition: number): string => `${STAGING_TOPIC}/${partition}`

@@ -14,6 +14,7 @@ import {
   refusesAppends,
   type TopicConfig,
 } from '@walrus-log/core'
+import { idOf, KAFKA_PREFIX, type Ledger, type LedgerName, type LedgerProducer } from './ledger.js'
 import {
   type Added,
   type KafkaOffsets,
@@ -27,8 +28,7 @@ import {
   type TransactionPort,
   type TransactionRefusal,
   targetText,
-} from '../common/transactions.js'
-import { idOf, KAFKA_PREFIX, type Ledger, type LedgerName, type LedgerProducer } from './ledger.js'
+} from './protocol.js'
 import type { StagingHeader } from './staging.js'
 
 const BYTES_MAX = 1024 * 1024 * 1024

@@ -26,6 +26,8 @@ import {
   TRANSACTION_REPEAT_MS_MAX,
   WalrusError,
 } from '@walrus-log/core'
+import { type LostRange, lostRangeError, spanOf } from '../common/visit-values.js'
+import { type DecidedBatch, TransactionApplier } from './applier.js'
 import {
   encodedBytes,
   type ProducerEpoch,
@@ -33,9 +35,7 @@ import {
   type TargetedRecords,
   type TransactionPort,
   targetText,
-} from '../common/transactions.js'
-import { type LostRange, lostRangeError, spanOf } from '../common/visit-values.js'
-import { type DecidedBatch, TransactionApplier } from './applier.js'
+} from './protocol.js'
 import { Staging, type StagingHeader, type StagingItem } from './staging.js'
 
 const LIMITS = {

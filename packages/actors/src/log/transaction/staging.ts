@@ -18,14 +18,14 @@ import {
   writeRecordHeader,
 } from '@walrus-log/core'
 import { KEPT_BYTES_MIN, noRoomError, reserveBytes } from '../common/disk-room.js'
+import { type LostRange, lostRangeOf, visitValues } from '../common/visit-values.js'
 import {
   type EncodedRecords,
   type KafkaOffsets,
   type StagingLog,
   type TransactionPort,
   targetText,
-} from '../common/transactions.js'
-import { type LostRange, lostRangeOf, visitValues } from '../common/visit-values.js'
+} from './protocol.js'
 
 const VERSION = 1
 /** A value begins with its version and the length of its header. */

@@ -3,11 +3,11 @@
 import { invalidOption, isPromise, randomId, systemErrorCode, unlessAborted, whenAborted } from '@walrus-log/core'
 import { isTracing } from '../../runtime/tracing/active-context.js'
 import type { LogClient } from '../client/log-client.js'
+import type { CallOptions } from '../common/call-options.js'
+import { signalOf } from '../common/call-options.js'
 import { closedError } from '../common/errors.js'
-import { signalOf } from '../common/giving-up.js'
-import type { CallOptions } from '../common/options.js'
-import { inDoubtError, type TargetedRecords } from '../common/transactions.js'
 import { OpenTransaction, PendingRecords } from './pending-records.js'
+import { inDoubtError, type TargetedRecords } from './protocol.js'
 import type { Transaction } from './transaction-options.js'
 
 /** How many commits to the same set of topics one thread has in flight. Further ones wait their turn. */

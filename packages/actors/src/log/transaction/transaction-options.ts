@@ -1,5 +1,5 @@
 import type { Producer } from '../append/producer.js'
-import type { RecordOptions } from '../common/options.js'
+import type { RecordOptions } from '../append/producer-options.js'
 
 /** Options of `transaction.append`. The default `timestamp` is the time at which the commit is sent. */
 export interface TransactionRecordOptions extends Pick<RecordOptions, 'key' | 'headers' | 'timestamp'> {

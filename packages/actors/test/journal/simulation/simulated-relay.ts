@@ -1,6 +1,6 @@
 // The relay of one partition, as a shared log's owner runs it. It has no clock: a sender that hears nothing ends its session itself.
 
-import type { Parcel, RelayReply, RelayRequest } from '#actors/log/common/relay.js'
+import type { Parcel, RelayReply, RelayRequest } from '#actors/log/forward/protocol/relay.js'
 
 type Reply = (reply: RelayReply) => void
 

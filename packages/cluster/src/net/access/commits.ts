@@ -1,6 +1,6 @@
 // Checks the batches that a token appends to `__cursors`. All groups share that partition, so rights are checked per record.
 
-import type { TransactionRequest } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TransactionRequest } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import {
   batchLength,
   batchProducerEpoch,

@@ -1,7 +1,7 @@
 // Checks the method of each record that an `--ask-only` token appends to an entity inbox or relays, because a deletion is an ordinary message.
 
-import { isShardOp, type RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
-import { decodeRelayedBatch } from '@walrus-log/actors/internal/log/common/relayed-messages.js'
+import { isShardOp, type RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
+import { decodeRelayedBatch } from '@walrus-log/actors/internal/log/forward/protocol/relayed-messages.js'
 import { batchLength, decodeRecords, isBatchThinned, WalrusError } from '@walrus-log/core'
 import { submittedBatches } from '../../replication/checked-batches.js'
 import type { TokenCaller } from '../../security/access.js'

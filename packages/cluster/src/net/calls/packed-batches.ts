@@ -1,7 +1,7 @@
 // Records with distant timestamps need a batch each, so a transaction can have half a million batches. As a list of objects they would exceed
 // `UNPACKED_BYTES_MAX`, so a long list travels as one byte string. See docs/internals/protocol.md.
 
-import type { TargetedRecords } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TargetedRecords } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import { isUint8Array, RECORD_HEADER_BYTES, TRANSACTION_BYTES_MAX, WalrusError } from '@walrus-log/core'
 
 /** This many fit in a message with the longest topic names. Version 0.5.0 understands only lists. */

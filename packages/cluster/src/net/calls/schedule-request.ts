@@ -1,6 +1,6 @@
 // The schemas of requests to the scheduler, which are untrusted.
 
-import { isScheduleId, SCHEDULE_ID_EXPECTED } from '@walrus-log/actors/internal/log/common/schedule.js'
+import { isScheduleId, SCHEDULE_ID_EXPECTED } from '@walrus-log/actors/internal/log/schedule/protocol.js'
 import {
   isUint8Array,
   SCHEDULE_CANCELS_MAX,

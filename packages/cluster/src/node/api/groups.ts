@@ -2,14 +2,14 @@
 
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import { BufferKeeper, type BufferKey, bufferStats } from '@walrus-log/actors/internal/log/buffer/keeper.js'
-import type { TopicBufferStats } from '@walrus-log/actors/internal/log/common/stats.js'
+import type { TopicBufferStats } from '@walrus-log/actors/internal/log/stats/stats.js'
+import { TransactionCoordinator } from '@walrus-log/actors/internal/log/transaction/coordinator.js'
 import type {
   KafkaTerm,
   KafkaTransactionCalls,
   TransactionReply,
   TransactionRequest,
-} from '@walrus-log/actors/internal/log/common/transactions.js'
-import { TransactionCoordinator } from '@walrus-log/actors/internal/log/transaction/coordinator.js'
+} from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import {
   addDeliveries,
   CURSOR_TOPIC,

@@ -1,7 +1,7 @@
 // A queue's partition as its service sees it, on the node that leads it. The replica may run on another thread.
 
 import type { ActorRef } from '@walrus-log/actors'
-import type { QueueBatches, QueueLog } from '@walrus-log/actors/internal/log/common/queue.js'
+import type { QueueBatches, QueueLog } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import {
   backoffMs,
   CLUSTER_BATCH_BYTES_MAX,

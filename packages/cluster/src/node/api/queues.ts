@@ -6,9 +6,9 @@ import {
   type QueueRequest,
   type QueueSettings,
   type SentCounts,
-} from '@walrus-log/actors/internal/log/common/queue.js'
-import type { ScheduleTarget } from '@walrus-log/actors/internal/log/common/schedule.js'
+} from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import type { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
+import type { ScheduleTarget } from '@walrus-log/actors/internal/log/schedule/protocol.js'
 import { randomId, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
 import { type CallSource, QUEUE_POLL_MS, type QueueCallExtras } from '../../net/calls/node-calls.js'

@@ -1,6 +1,6 @@
 // Runs the relays of the partitions that this node leads. See `relay/partition-relay.ts`.
 
-import type { RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { Relays } from '../../relay/relays.js'
 import type { QuorumRead } from '../membership/quorum-read.js'
 import type { Part, PartDependencies } from '../part.js'

@@ -9,7 +9,7 @@ import {
   type ScheduleRequest,
   type ScheduleTarget,
   type TargetWriter,
-} from '@walrus-log/actors/internal/log/common/schedule.js'
+} from '@walrus-log/actors/internal/log/schedule/protocol.js'
 import { Scheduler } from '@walrus-log/actors/internal/log/schedule/scheduler.js'
 import {
   backoffMs,

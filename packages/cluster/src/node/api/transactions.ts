@@ -1,11 +1,11 @@
 // Gives the transaction coordinator access to the cluster's partitions. `GroupApi` runs the coordinator beside the group coordinator.
 
+import { closedBatches, producerNameOf } from '@walrus-log/actors/internal/log/transaction/closed-batches.js'
 import type {
   PartitionProducer,
   StagingLog,
   TransactionPort,
-} from '@walrus-log/actors/internal/log/common/transactions.js'
-import { closedBatches, producerNameOf } from '@walrus-log/actors/internal/log/transaction/closed-batches.js'
+} from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import {
   isDivergence,
   type PartitionKey,

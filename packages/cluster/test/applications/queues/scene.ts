@@ -1,5 +1,5 @@
 import type { JobQueue, QueueOptions, Walrus } from '@walrus-log/actors'
-import type { QueueRequest } from '@walrus-log/actors/internal/log/common/queue.js'
+import type { QueueRequest } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
 import type { Remote } from '@walrus-log/core'
 import type { NodeCalls } from '#cluster/net/calls/node-calls.js'
 import { seedsOf } from '../../programs/programs.js'

@@ -1,5 +1,5 @@
 import type { Topic, TransformOptions, Walrus } from '@walrus-log/actors'
-import type { TransactionRequest } from '@walrus-log/actors/internal/log/common/transactions.js'
+import type { TransactionRequest } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import { type PartitionKey, systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import { pause } from '#cluster/machine.js'
 import { below } from '../../../../core/test/support/random.js'

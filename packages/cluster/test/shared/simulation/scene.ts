@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { OpenOptions } from '@walrus-log/actors'
-import type { RelayRequest } from '@walrus-log/actors/internal/log/common/relay.js'
+import type { RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
 import { Relays } from '#cluster/relay/relays.js'
 import type { TortureCounts, Trace } from '../../../../core/test/simulation/run-seeds.js'
 import type { Random } from '../../../../core/test/support/random.js'

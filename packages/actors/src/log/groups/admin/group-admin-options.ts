@@ -3,8 +3,9 @@
 import { checkOptions, type MemberIdentity } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import type { GroupPartitionStats } from '../../client/group-messages.js'
-import { abortSignal, type ConsumeFrom } from '../../common/options.js'
-import type { GroupDeliveries } from '../../common/stats.js'
+import { abortSignal } from '../../common/call-options.js'
+import type { ConsumeFrom } from '../../common/read-range.js'
+import type { GroupDeliveries } from '../../stats/stats.js'
 
 /** Options of `topic.resetGroup`. */
 export interface ResetGroupOptions {

@@ -12,8 +12,8 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
+import { abortSignal, type CallOptions } from '../../common/call-options.js'
 import { withKeyText } from '../../common/listed-records.js'
-import { abortSignal, type CallOptions } from '../../common/options.js'
 import { choosePartitions, highWatermark } from '../../read/reader.js'
 import { keyOfListed } from '../each/in-flight.js'
 import { type AdministeredTopic, readChangeable, readGroup } from './group-admin.js'

@@ -2,7 +2,7 @@
 
 import { type Codec, checkOptions, invalidOption, isUint8Array } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
-import { abortSignal } from '../../common/options.js'
+import { abortSignal } from '../../common/call-options.js'
 import type { LogRecord } from '../../read/batch.js'
 import { CODECS, isBytes } from '../../values/codec.js'
 import type { DeadLetter } from '../dead-letters.js'

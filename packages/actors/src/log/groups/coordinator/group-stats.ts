@@ -11,8 +11,8 @@ import type { GroupStats } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
-import type { GroupLag } from '../../common/stats.js'
 import { highWatermark } from '../../read/reader.js'
+import type { GroupLag } from '../../stats/stats.js'
 
 /** A cluster's group for the text protocol's `GET`, which reads only the first partition. */
 const GET_GROUP = '__get'

@@ -12,7 +12,7 @@ import {
 import type { GroupStats, HostPlace, JoinRequest, Membership, Share } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
-import type { ConsumeFrom } from '../../common/options.js'
+import type { ConsumeFrom } from '../../common/read-range.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
 import { highWatermark, highWatermarks, offsetOfTime } from '../../read/reader.js'
 import { type CursorFiles, CursorLog } from './cursor-log.js'

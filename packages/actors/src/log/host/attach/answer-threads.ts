@@ -11,7 +11,7 @@ import {
 } from '../../../runtime/memory/layout.js'
 import { answerClient, type ClientAnswers } from '../../../runtime/messages/control-channel.js'
 import type { LogClient } from '../../client/log-client.js'
-import { poolsOf } from '../../common/pools.js'
+import { poolsOf } from '../../stats/pools.js'
 import type { LogHost } from '../log-host.js'
 import { freeHeldRuns, watchThreads } from './ended-threads.js'
 

@@ -14,9 +14,9 @@ import { CONTROL_RING_BYTES, callHost } from '../../../runtime/messages/control-
 import type { ControlCalls, ForwardedCalls, LocalCalls } from '../../client/calls.js'
 import { claimClient, LogClient, openClient } from '../../client/log-client.js'
 import { closedError } from '../../common/errors.js'
-import { isFeatureRequest, type RelayedRequest } from '../../common/queue.js'
 import type { AheadRequest, FillRequest } from '../../pool/read-tasks.js'
 import { ReaderPool } from '../../pool/reader-pool.js'
+import { isFeatureRequest, type RelayedRequest } from '../../queue/protocol/messages.js'
 import { type LogHandle, memoryOf } from './log-handle.js'
 
 /** An attached thread's control lanes to the host. */

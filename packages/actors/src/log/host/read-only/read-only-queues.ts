@@ -5,7 +5,7 @@ import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { readOnlyError } from '../../common/errors.js'
 import { loadFileSystem } from '../../common/file-system.js'
-import type { QueueRequest } from '../../common/queue.js'
+import type { QueueRequest } from '../../queue/protocol/messages.js'
 import { QueueReader } from '../../queue/service/queue-reader.js'
 import { QueueFiles } from '../services/queue-files.js'
 

@@ -2,8 +2,8 @@
 
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { thisMachine } from '../../common/machine.js'
-import type { DestinationPlace } from '../../common/options.js'
 import { ForwardingThread } from '../../forward/forwarding-thread.js'
+import type { DestinationPlace } from '../log-options.js'
 import { ForwardingHost, type ForwardingHostOptions } from './forwarding-host.js'
 
 export function hostRemoteLog(

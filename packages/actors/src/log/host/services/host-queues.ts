@@ -8,17 +8,17 @@ import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { loadFileSystem } from '../../common/file-system.js'
 import { thisMachine } from '../../common/machine.js'
+import { SharedPartition } from '../../common/shared-partition.js'
 import {
   type AttendRequest,
   QUEUE_TICK_MS,
   type QueueLog,
   type QueueRequest,
   type RelayedRequest,
-} from '../../common/queue.js'
-import type { ScheduleTarget } from '../../common/schedule.js'
-import { SharedPartition } from '../../common/shared-partition.js'
-import { WorkerRelay } from '../../common/worker-relay.js'
+} from '../../queue/protocol/messages.js'
+import { WorkerRelay } from '../../queue/protocol/worker-relay.js'
 import { QueueServices } from '../../queue/service/queue-services.js'
+import type { ScheduleTarget } from '../../schedule/protocol.js'
 import { QueueFiles } from './queue-files.js'
 
 /** How often a new service looks whether its predecessor's entry has been acknowledged. That takes about two seconds. */

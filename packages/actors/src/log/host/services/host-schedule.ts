@@ -17,7 +17,7 @@ import { offsetOf } from '../../append/ack.js'
 import type { OwnProducer } from '../../append/own-producer.js'
 import { Producer } from '../../append/producer.js'
 import { closedError } from '../../common/errors.js'
-import { poolsOf } from '../../common/pools.js'
+import { SharedPartition } from '../../common/shared-partition.js'
 import {
   hasJobs,
   type PendingQuery,
@@ -29,9 +29,9 @@ import {
   type SchedulerPort,
   type ScheduleTarget,
   type TargetWriter,
-} from '../../common/schedule.js'
-import { SharedPartition } from '../../common/shared-partition.js'
+} from '../../schedule/protocol.js'
 import type { Scheduler } from '../../schedule/scheduler.js'
+import { poolsOf } from '../../stats/pools.js'
 import { EncodedHeaders } from '../../values/codec.js'
 import { freeBytesOf, type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
 

@@ -17,11 +17,11 @@ import type { OpenedProducer, OpenProducerRequest } from '../../client/calls.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { deletedTopicError } from '../../common/errors.js'
-import type { ScheduleLog, ScheduleTarget } from '../../common/schedule.js'
 import type { SharedPartition } from '../../common/shared-partition.js'
 import { lostRangeError } from '../../common/visit-values.js'
 import type { ReaderPool } from '../../pool/reader-pool.js'
 import type { BatchesReply, BatchesRequest } from '../../pool/store-calls.js'
+import type { ScheduleLog, ScheduleTarget } from '../../schedule/protocol.js'
 
 export interface HostServices {
   client: LogClient

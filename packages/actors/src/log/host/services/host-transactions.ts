@@ -8,8 +8,11 @@ import { RawAppender } from '../../append/raw-appender.js'
 import type { TopicPlace } from '../../client/place.js'
 import { LEVEL_DISK } from '../../common/durability.js'
 import { thisMachine } from '../../common/machine.js'
-import { poolsOf } from '../../common/pools.js'
 import { SharedPartition } from '../../common/shared-partition.js'
+import { decodeRefusal } from '../../lanes/outcome.js'
+import { poolsOf } from '../../stats/pools.js'
+import { attributesOf, producerNameOf } from '../../transaction/closed-batches.js'
+import { TransactionCoordinator, type TransactionCoordinatorOptions } from '../../transaction/coordinator.js'
 import type {
   PartitionProducer,
   RequireRoom,
@@ -17,10 +20,7 @@ import type {
   TransactionPort,
   TransactionReply,
   TransactionRequest,
-} from '../../common/transactions.js'
-import { decodeRefusal } from '../../lanes/outcome.js'
-import { attributesOf, producerNameOf } from '../../transaction/closed-batches.js'
-import { TransactionCoordinator, type TransactionCoordinatorOptions } from '../../transaction/coordinator.js'
+} from '../../transaction/protocol.js'
 import { freeBytesOf, type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
 
 /** A lane that has been idle for this long is closed, so that the application can use it. */

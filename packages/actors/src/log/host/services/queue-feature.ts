@@ -1,7 +1,7 @@
 // A single host records the features of queues in the cursor log's settings. That keeps out the releases that would mishandle them.
 
 import { CURSOR_TOPIC, type TopicConfig } from '@walrus-log/core'
-import type { SharedFeature } from '../../common/options.js'
+import type { SharedFeature } from '../log-options.js'
 
 export async function usesFeature(
   host: { settingsOf(name: string): Promise<TopicConfig> },

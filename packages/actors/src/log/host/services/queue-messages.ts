@@ -4,7 +4,7 @@
 
 import type { EncodedError } from '@walrus-log/core'
 import type { TopicPlace } from '../../client/place.js'
-import type { ScheduleTarget } from '../../common/schedule.js'
+import type { ScheduleTarget } from '../../schedule/protocol.js'
 import type { LogHandle } from '../attach/log-handle.js'
 
 export interface QueueThreadData {

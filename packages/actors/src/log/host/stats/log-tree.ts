@@ -13,6 +13,8 @@ import {
 } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { SharedPartition } from '../../common/shared-partition.js'
+import { openLanes } from '../../lanes/lane-table.js'
+import type { ReaderPool } from '../../pool/reader-pool.js'
 import {
   type GroupLag,
   type InspectedLog,
@@ -21,9 +23,7 @@ import {
   type QueueStats,
   type TopicBufferStats,
   type WriterStats,
-} from '../../common/stats.js'
-import { openLanes } from '../../lanes/lane-table.js'
-import type { ReaderPool } from '../../pool/reader-pool.js'
+} from '../../stats/stats.js'
 import type { WriterPartition } from '../../write/messages.js'
 import type { SupervisedWriter } from '../../write/supervised-writer.js'
 

@@ -4,8 +4,8 @@ import { isLockHeld, STATS_FILE, systemErrorCode } from '@walrus-log/core'
 import { LANE_HEAD_AT, LANE_RING_BYTES_AT, LANE_TAIL_AT, laneAt } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { clearInterval, setInterval } from '../../../runtime/timers.js'
-import type { StoreStats, WalrusStats, WriterStats } from '../../common/stats.js'
 import { openLanes } from '../../lanes/lane-table.js'
+import type { StoreStats, WalrusStats, WriterStats } from '../../stats/stats.js'
 
 /** The published statistics of one writer thread, counted since the log was opened. */
 export interface PublishedWriter extends Omit<WriterStats, 'partitions'> {

@@ -14,7 +14,7 @@ import {
   writerAt,
 } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import type { LatencyStats, WalrusStats, WriterStats } from '../../common/stats.js'
+import type { LatencyStats, WalrusStats, WriterStats } from '../../stats/stats.js'
 import type { WriterPartition } from '../../write/messages.js'
 import type { SupervisedWriter } from '../../write/supervised-writer.js'
 

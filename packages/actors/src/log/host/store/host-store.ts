@@ -26,9 +26,9 @@ import { clearInterval, performance, setInterval } from '../../../runtime/timers
 import type { TopicPlace } from '../../client/place.js'
 import { storeFencedError } from '../../common/errors.js'
 import { SharedPartition } from '../../common/shared-partition.js'
-import type { LinkPlace, LogNotice, OpenStore } from '../../common/store.js'
-import { hasLocalLimits } from '../../common/store-options.js'
 import { CURSOR_TOPIC } from '../../groups/coordinator/cursor-log.js'
+import type { LinkPlace, LogNotice, OpenStore } from '../../store/store.js'
+import { hasLocalLimits } from '../../store/store-options.js'
 import { directoryOf, type LogLocation, openStore } from './store-opening.js'
 import { StoreWaits } from './store-waits.js'
 

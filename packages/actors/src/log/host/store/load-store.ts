@@ -1,7 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
 import { importEntry } from '../../../runtime/entries.js'
 import { loadPart } from '../../../runtime/load-part.js'
-import type { StoreModule } from '../../common/store.js'
+import type { StoreModule } from '../../store/store.js'
 
 /** Simulations set this to a store that uses no threads. */
 export const simulatedStore: { module?: StoreModule } = {}

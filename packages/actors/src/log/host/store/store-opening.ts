@@ -3,9 +3,9 @@ import path from 'node:path'
 import { STORE_NOTE } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
 import type { StoreEvent } from '../../common/events.js'
-import type { FilledLogOptions } from '../../common/options.js'
-import type { LinkPlace, OpenStore, ScratchDirectory } from '../../common/store.js'
-import { isUrl, storeAt, storeRequiredError } from '../../common/store-options.js'
+import type { LinkPlace, OpenStore, ScratchDirectory } from '../../store/store.js'
+import { isUrl, storeAt, storeRequiredError } from '../../store/store-options.js'
+import type { FilledLogOptions } from '../log-options.js'
 import { loadStore } from './load-store.js'
 
 /** A log's local directory and its options. The defaults depend on whether the log was opened by path or by URL. */

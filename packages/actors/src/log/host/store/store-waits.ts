@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import type { StoreStats } from '../../common/stats.js'
+import type { StoreStats } from '../../stats/stats.js'
 
 interface Wait {
   sinceMs: number

@@ -15,8 +15,8 @@ import {
   type TopicUpdate,
   topicUpdatesChannel,
 } from '../../client/topic-updates.js'
-import { poolsOf } from '../../common/pools.js'
 import { requireNotReserved } from '../../groups/coordinator/cursor-log.js'
+import { poolsOf } from '../../stats/pools.js'
 import { STORE_SEGMENT_BYTES } from '../store/host-store.js'
 import type { HostFiles } from './host-files.js'
 import { FOREIGN_PRODUCERS, type HostProducers } from './host-producers.js'

@@ -10,11 +10,11 @@ import {
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { performance, setTimeout } from '../../../runtime/timers.js'
 import type { PartitionPlace } from '../../client/place.js'
-import type { FilledLogOptions } from '../../common/options.js'
 import { syncBusyMsOf, type WriterLoad } from '../../write/load-meter.js'
 import { planMove, type Surroundings } from '../../write/move-plan.js'
 import { SupervisedWriter } from '../../write/supervised-writer.js'
 import type { StartWriter } from '../../write/writer-threads.js'
+import type { FilledLogOptions } from '../log-options.js'
 
 /** After a report, the process and the other writers are watched for this share of its period, up to a limit. */
 const WATCH_SHARE = 1 / 2

@@ -9,7 +9,7 @@ import {
   REQUEST_JOBS_MAX,
   type RecentJobs,
   TIMED_OUT,
-} from '../../common/queue.js'
+} from '../protocol/messages.js'
 import { DONE, FAILED, type JobTable, TIME_MS } from './job-table.js'
 import { TOTAL_REPEATED_CRASHES } from './queue-format.js'
 

@@ -1,5 +1,5 @@
 import type { Timer } from '@walrus-log/core'
-import type { QueuePort } from '../../common/queue.js'
+import type { QueuePort } from '../protocol/messages.js'
 
 /** A pause has two steps, because callers that wait for the workers still add jobs in the first. */
 export const STEP_MS = 2

@@ -1,6 +1,6 @@
 // Which errors of jobs are alike, and which a filter selects. Pure.
 
-import { type FailureFilter, type FailureGroup, type JobNote, VARIANTS_MAX } from '../../common/queue.js'
+import { type FailureFilter, type FailureGroup, type JobNote, VARIANTS_MAX } from '../protocol/messages.js'
 import { hashOfId } from './job-table.js'
 import { NOTE_ERROR } from './queue-format.js'
 

@@ -1,6 +1,6 @@
 import { readRecord } from '@walrus-log/core'
-import type { JobNote, JobRecord } from '../../common/queue.js'
 import { unpack } from '../../values/msgpack.js'
+import type { JobNote, JobRecord } from '../protocol/messages.js'
 import { JobLocations } from './job-locations.js'
 import { FREE, type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, RECORD_BYTES } from './job-table.js'
 import {

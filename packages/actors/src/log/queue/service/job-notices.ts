@@ -1,4 +1,4 @@
-import { HOOK_MS_MAX, type Notice, type OwnNotice } from '../../common/queue.js'
+import { HOOK_MS_MAX, type Notice, type OwnNotice } from '../protocol/messages.js'
 import { FAILED, NOTICE_BITS, TIME_MS } from './job-table.js'
 import { HOOKED, hookOf, type QueueState } from './queue-state.js'
 

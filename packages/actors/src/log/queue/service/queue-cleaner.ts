@@ -1,5 +1,5 @@
 import { assert, systemErrorCode } from '@walrus-log/core'
-import type { JobRecord, QueueLog, QueuePort } from '../../common/queue.js'
+import type { JobRecord, QueueLog, QueuePort } from '../protocol/messages.js'
 import { GarbageMarks } from './garbage-marks.js'
 import type { JobLookup } from './job-lookup.js'
 import { DONE, FREE, NOTE_AT, NUMBER, RECORD_AT, RUNNING, STORED_ROW_BYTES } from './job-table.js'

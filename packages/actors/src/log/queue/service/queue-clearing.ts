@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import { JOB_STATES, type QueueOperation, REQUEST_JOBS_MAX } from '../../common/queue.js'
+import { JOB_STATES, type QueueOperation, REQUEST_JOBS_MAX } from '../protocol/messages.js'
 import { DELAYED, DONE, NUMBER, TIME_MS, WAITING } from './job-table.js'
 import { SCAN_BYTES, type Scanned } from './queue-records.js'
 import type { QueueStore } from './queue-store.js'

@@ -1,6 +1,6 @@
 import { inOrder } from '@walrus-log/core'
 import { readOnlyError } from '../../common/errors.js'
-import type { QueueRequest, SentStatus } from '../../common/queue.js'
+import type { QueueRequest } from '../protocol/messages.js'
 import { groupFailures } from './failed-jobs.js'
 import { JobLookup } from './job-lookup.js'
 import { DELAYED, DONE, FREE, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS, WAITING } from './job-table.js'
@@ -113,12 +113,14 @@ export class QueueReader {
   }
 
   async #answer(request: QueueRequest, replay: QueueReplay, nowMs: number): Promise<unknown> {
-    const { table } = replay
+    const { table, head, next, isFull } = replay
+    const settings = { ...SETTINGS_DEFAULT, ...head.settings }
     const views = new QueueViews(table, this.#lookup, () => null)
     if (request.op === 'list') return views.list(request)
     if (request.op === 'failures') return groupFailures(table, this.#lookup, request)
-    if (request.op === 'settings') return { ...SETTINGS_DEFAULT, ...replay.head.settings }
-    if (request.op === 'counts' || request.op === 'status') return { ...(await statusOf(replay, views)), nowMs }
+    if (request.op === 'settings') return settings
+    if (request.op === 'counts' || request.op === 'status')
+      return views.status({ settings, seen: next, isFull, attempts: head.attempts }, nowMs)
     if (request.op !== 'get') throw readOnlyError('this call of a queue')
     const idHash = hashOfId(request.id)
     const jobs: number[] = []
@@ -129,33 +131,5 @@ export class QueueReader {
     // Only damage leaves several.
     jobs.sort((one, other) => one - other)
     return views.job(table.slotOf(jobs.reduce((holder, job) => (replay.replacing?.(job, holder) ? job : holder))))
-  }
-}
-
-async function statusOf({ table, head, next, isFull }: QueueReplay, views: QueueViews): Promise<SentStatus> {
-  const settings = { ...SETTINGS_DEFAULT, ...head.settings }
-  const counts = [0, 0, 0, 0, 0, 0]
-  let waitingSinceMs: number | null = null
-  for (let slot = 0; slot < table.slotsEnd; slot++) {
-    const state = table.stateOf(slot)
-    if (state !== FREE && !table.isHidden(slot)) counts[state]++
-    if (state === WAITING)
-      waitingSinceMs = Math.min(waitingSinceMs ?? Number.POSITIVE_INFINITY, table.double(slot, TIME_MS))
-  }
-  const running = new Map<number, number>()
-  for (const { worker } of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
-  const workers = [...running].map(([id, jobs]) => ({ id, host: null, pid: null, parallel: jobs, running: jobs }))
-  const oldestRunning = await views.oldestRunning()
-  const { attempts } = head
-  return {
-    counts,
-    isPaused: settings.isPaused,
-    seen: next,
-    settings,
-    isFull,
-    waitingSinceMs,
-    oldestRunning,
-    workers,
-    attempts,
   }
 }

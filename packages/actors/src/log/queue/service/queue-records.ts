@@ -15,7 +15,7 @@ import {
   readRecord,
   WalrusError,
 } from '@walrus-log/core'
-import type { JobRecord, QueueBatches, QueueLog } from '../../common/queue.js'
+import type { JobRecord, QueueBatches, QueueLog } from '../protocol/messages.js'
 import type { NewJob } from './job-table.js'
 import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-format.js'
 

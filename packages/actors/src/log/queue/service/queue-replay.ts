@@ -1,4 +1,4 @@
-import { INDEXED_JOBS_MAX } from '../../common/queue.js'
+import { INDEXED_JOBS_MAX } from '../protocol/messages.js'
 import {
   DONE,
   FAILED,

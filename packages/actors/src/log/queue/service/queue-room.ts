@@ -1,4 +1,4 @@
-import type { QueueLog } from '../../common/queue.js'
+import type { QueueLog } from '../protocol/messages.js'
 import { DONE, FREE, type JobTable, NUMBER } from './job-table.js'
 
 /** The smallest entry may need a new segment and its index. */

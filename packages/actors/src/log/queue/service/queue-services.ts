@@ -1,8 +1,8 @@
 // The entry point of a queue's service, for a host, a node and the test kit.
 
 import { closedError } from '../../common/errors.js'
-import { isFeatureRequest, type QueuePort, type QueueRequest } from '../../common/queue.js'
-import type { ScheduleTarget } from '../../common/schedule.js'
+import type { ScheduleTarget } from '../../schedule/protocol.js'
+import { isFeatureRequest, type QueuePort, type QueueRequest } from '../protocol/messages.js'
 import { checkQueueRequest } from './queue-requests.js'
 import { QueueService } from './queue-service.js'
 

@@ -1,4 +1,4 @@
-// Describes the jobs in a table, for a service or a read-only log.
+// Describes a queue and the jobs in its table, for a service or a read-only log.
 
 import { Heap, systemErrorCode } from '@walrus-log/core'
 import {
@@ -10,9 +10,9 @@ import {
   type QueueOperation,
   type SentJob,
   type SentStatus,
-} from '../../common/queue.js'
+} from '../protocol/messages.js'
 import type { JobLookup } from './job-lookup.js'
-import { DONE, type JobTable, NOTE_AT, NUMBER, RUNNING, TENANT, TIME_MS, TRIES, WAITING } from './job-table.js'
+import { DONE, FREE, type JobTable, NOTE_AT, NUMBER, RUNNING, TENANT, TIME_MS, TRIES, WAITING } from './job-table.js'
 import { JOB_HEADERS, JOB_ID, JOB_TIMESTAMP, JOB_VALUE, NOTE_SAVED } from './queue-format.js'
 
 /** The limit on the inputs and notes in one answer, unless it has only one job. */
@@ -56,6 +56,28 @@ export function pageOf(
     page.push(slot)
   }
   return page
+}
+
+type StoredFigures = Pick<SentStatus, 'settings' | 'seen' | 'isFull' | 'attempts'>
+
+/** What a service keeps current in memory. `waitingSinceMs` is infinite if no job waits. */
+type ServiceFigures = Pick<SentStatus, 'counts' | 'workers' | 'isDiskFull' | 'usualMs' | 'recent'> & {
+  waitingSinceMs: number
+}
+
+/** Takes a pass over the table, which knows only the workers that hold leases. */
+function figuresIn(table: JobTable): ServiceFigures {
+  const counts = [0, 0, 0, 0, 0, 0]
+  let waitingSinceMs = Number.POSITIVE_INFINITY
+  for (let slot = 0; slot < table.slotsEnd; slot++) {
+    const state = table.stateOf(slot)
+    if (state !== FREE && !table.isHidden(slot)) counts[state]++
+    if (state === WAITING) waitingSinceMs = Math.min(waitingSinceMs, table.double(slot, TIME_MS))
+  }
+  const running = new Map<number, number>()
+  for (const { worker } of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
+  const workers = [...running].map(([id, jobs]) => ({ id, host: null, pid: null, parallel: jobs, running: jobs }))
+  return { counts, waitingSinceMs, workers }
 }
 
 /** The table must not change until the returned promises have settled. */
@@ -116,7 +138,19 @@ export class QueueViews {
     return this.jobs(pageOf(this.#table, request, isFinished ? -1 : 1), true)
   }
 
-  async oldestRunning(): Promise<SentStatus['oldestRunning']> {
+  /** Without a service's figures, it derives what it can from the table. */
+  async status(stored: StoredFigures, nowMs: number, figures = figuresIn(this.#table)): Promise<SentStatus> {
+    return {
+      ...stored,
+      ...figures,
+      nowMs,
+      isPaused: stored.settings.isPaused,
+      waitingSinceMs: Number.isFinite(figures.waitingSinceMs) ? figures.waitingSinceMs : null,
+      oldestRunning: await this.#oldestRunning(),
+    }
+  }
+
+  async #oldestRunning(): Promise<SentStatus['oldestRunning']> {
     const table = this.#table
     let oldest = -1
     for (const number of table.leases.keys()) {

@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import { fullQueueRemedy, JOBS_MAX } from '../../common/queue.js'
+import { fullQueueRemedy, JOBS_MAX } from '../protocol/messages.js'
 import type { QueueState } from './queue-state.js'
 import type { QueueStore } from './queue-store.js'
 

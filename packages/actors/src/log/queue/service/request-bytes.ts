@@ -1,6 +1,6 @@
 // What a request would add to the next entry, and whether a full disk has room for that. Pure.
 
-import { isQueueChange, type QueueOperation } from '../../common/queue.js'
+import { isQueueChange, type QueueOperation } from '../protocol/messages.js'
 import type { JobTable } from './job-table.js'
 import { noteBytes } from './queue-format.js'
 import type { QueueStore } from './queue-store.js'

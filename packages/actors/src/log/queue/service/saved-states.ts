@@ -3,8 +3,8 @@
 // Invariant: `table.saving` has every job whose note has a state, except those in `changes.unmerged`, which is empty before an entry is written.
 
 import { systemErrorCode } from '@walrus-log/core'
-import { ownBytes } from '../../common/job-bounds.js'
-import type { QueueOperation } from '../../common/queue.js'
+import { ownBytes } from '../protocol/job-bounds.js'
+import type { QueueOperation } from '../protocol/messages.js'
 import { ID_HASH, type JobTable, NOTE_BYTES, NUMBER } from './job-table.js'
 import { type StoredNote, savedOf, withState } from './queue-format.js'
 import type { QueueStore } from './queue-store.js'

@@ -2,8 +2,8 @@
 
 import { types } from 'node:util'
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
-import { type JobHeader, PRIORITY_MAX, QUEUE_HEADER } from './queue.js'
-import { isScheduleId, SCHEDULE_ID_EXPECTED } from './schedule.js'
+import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../../schedule/protocol.js'
+import { type JobHeader, PRIORITY_MAX, QUEUE_HEADER } from './messages.js'
 
 /** A hundred years. */
 const DELAY_MS_MAX = 100 * 365 * 86_400_000

@@ -3,9 +3,9 @@
 import { type History, type PoolGauges, SCHEDULE_ID_LENGTH_MAX, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { DATE_MS_MAX } from '../../runtime/calendar.js'
 import type { DueClock } from '../../runtime/due-alarm.js'
-import type { BufferFill } from './buffer.js'
-import type { FreeBytes } from './disk-room.js'
-import type { LostRange } from './visit-values.js'
+import type { BufferFill } from '../buffer/protocol.js'
+import type { FreeBytes } from '../common/disk-room.js'
+import type { LostRange } from '../common/visit-values.js'
 
 /** Identifies the topic that records are scheduled for, as distinct from a later topic with the same name. */
 export interface ScheduleTarget {

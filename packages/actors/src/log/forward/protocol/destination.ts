@@ -17,14 +17,14 @@ import type {
   TopicConfig,
   TopicRequest,
 } from '@walrus-log/core'
-import type { BufferFill } from './buffer.js'
+import type { BufferFill } from '../../buffer/protocol.js'
+import type { CursorEvent } from '../../common/events.js'
+import type { QueueRequest } from '../../queue/protocol/messages.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../../schedule/protocol.js'
+import type { TransactionReply, TransactionRequest } from '../../transaction/protocol.js'
 import type { SentClusterState } from './cluster-state.js'
-import type { CursorEvent } from './events.js'
-import type { QueueRequest } from './queue.js'
 import type { RelayReply, RelayRequest } from './relay.js'
-import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
 import type { SharedCalls } from './sharing.js'
-import type { TransactionReply, TransactionRequest } from './transactions.js'
 
 /**
  * A partition of a remote log. A later topic with the same name has a different `createdMs`.

@@ -1,8 +1,8 @@
 // Statistics about a log's threads, groups and store.
 
 import type { PoolUsage } from '@walrus-log/core'
-import type { BufferStats } from './buffer.js'
-import type { AttemptOutcome, JobState } from './queue.js'
+import type { BufferStats } from '../buffer/protocol.js'
+import type { AttemptOutcome, JobState } from '../queue/protocol/messages.js'
 
 /** The log's path in the actor tree. It cannot clash with an actor's path, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'

@@ -10,7 +10,7 @@ import {
   verifyCommand,
   WalrusError,
 } from '@walrus-log/core'
-import { deletedTopicError } from './errors.js'
+import { deletedTopicError } from '../common/errors.js'
 
 /** Where a partition's files are, and how to read them. */
 export interface PartitionFiles {

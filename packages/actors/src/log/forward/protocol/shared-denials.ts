@@ -3,8 +3,8 @@
 // it.
 
 import { align8, DENIAL_CODES, type Region, systemErrorCode, WalrusError } from '@walrus-log/core'
-import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'
-import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { ARENA_CHUNK_BYTES } from '../../../runtime/memory/layout.js'
+import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 
 /** A node's refusal of a batch for its content is passed on like a denial. */
 const CODES = [...DENIAL_CODES, 'RECORD_TOO_LARGE', 'INVALID_ARGUMENT'] as const

@@ -8,7 +8,7 @@ import {
   type AttemptTotals,
   type QueueRequest,
   type SentStatus,
-} from './queue.js'
+} from '../queue/protocol/messages.js'
 import type { AttemptStats, DurationHistogram, QueueStats } from './stats.js'
 
 /** A queue that replays its log, or has no leader, must not delay the other metrics for longer. */

@@ -7,9 +7,9 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { SettledSegment } from '@walrus-log/core'
 import type { Point } from '../../runtime/memory/shared-memory.js'
-import type { StoreEvent } from './events.js'
-import type { StoreOptions } from './options.js'
-import type { StoreStats } from './stats.js'
+import type { StoreEvent } from '../common/events.js'
+import type { StoreStats } from '../stats/stats.js'
+import type { StoreOptions } from './store-options.js'
 
 /**
  * The exports of the store's package.

@@ -14,7 +14,7 @@ import {
   TRANSACTION_BYTES_MAX,
   WalrusError,
 } from '@walrus-log/core'
-import type { FreeBytes } from './disk-room.js'
+import type { FreeBytes } from '../common/disk-room.js'
 
 /** The records of one batch, without its header. */
 export interface EncodedRecords {

@@ -1,6 +1,6 @@
 // The metrics of queues.
 
-import { JOBS_MAX } from './queue.js'
+import { JOBS_MAX } from '../queue/protocol/messages.js'
 import type { QueueStats } from './stats.js'
 
 export const HISTOGRAM_SUFFIXES = ['_bucket', '_sum', '_count'] as const

@@ -4,9 +4,9 @@
 // clients, including its own process. See packages/cluster/src/shared/README.md.
 
 import type { EncodedError } from '@walrus-log/core'
-import type { LogEvent } from './events.js'
-import type { FilledLogOptions } from './options.js'
-import type { WalrusStats } from './stats.js'
+import type { LogEvent } from '../../common/events.js'
+import type { FilledLogOptions } from '../../host/log-options.js'
+import type { WalrusStats } from '../../stats/stats.js'
 
 /** What the forwarding thread needs to find the owner, or to become it. */
 export interface SharedLogData {

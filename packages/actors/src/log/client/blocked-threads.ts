@@ -8,7 +8,7 @@ import {
   HEADER_FORWARDED_AT,
   HOST_CLIENT,
 } from '../../runtime/memory/layout.js'
-import type { Machine } from './machine.js'
+import type { Machine } from '../common/machine.js'
 
 /** The most that the time between two looks counts. After a longer gap, the whole process may have been paused, and the client with it. */
 const GAP_MS_MAX = 1.5 * BLOCKED_MS_MIN

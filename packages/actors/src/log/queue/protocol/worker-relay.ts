@@ -1,5 +1,5 @@
 import { backoffMs, type Timer } from '@walrus-log/core'
-import type { Machine } from './machine.js'
+import type { Machine } from '../../common/machine.js'
 import {
   type AttendRequest,
   type BeatRequest,
@@ -8,7 +8,7 @@ import {
   QUEUE_TICK_MS,
   type QueueRequest,
   type RelayedRequest,
-} from './queue.js'
+} from './messages.js'
 import { WorkerWords } from './worker-words.js'
 
 interface Attended {

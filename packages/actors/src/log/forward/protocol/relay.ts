@@ -10,7 +10,7 @@
 // `serve` and `send` both post and poll: the reply waits until there is mail for the caller, and about a second if it has senders or is one.
 
 import { isUint8Array } from '@walrus-log/core'
-import type { RelayedRequest } from './queue.js'
+import type { RelayedRequest } from '../../queue/protocol/messages.js'
 
 /**
  * Bytes from or for the sender with this session. From a shard, null ends that session, and `isProven` says that an append has shown the

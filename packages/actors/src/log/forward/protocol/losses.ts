@@ -2,9 +2,9 @@
 // partition's losses, and whatever depends on the lost records carries the count that it began with. See `forward/loss-watch.ts`.
 
 import { type Divergence, WalrusError } from '@walrus-log/core'
-import { HEADER_LOSSES_AT } from '../../runtime/memory/layout.js'
-import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { SharedPartition } from './shared-partition.js'
+import { HEADER_LOSSES_AT } from '../../../runtime/memory/layout.js'
+import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
+import { SharedPartition } from '../../common/shared-partition.js'
 
 /** Rises after the count of any partition has, and when a topic could not be checked for losses. */
 export const logLosses = ({ words }: SharedMemory): number => Atomics.load(words, HEADER_LOSSES_AT)

@@ -6,8 +6,8 @@
 // Every request is safe to repeat. A job's *number* is the offset at which it was added.
 
 import type { Region } from '@walrus-log/core'
-import type { DueClock } from '../../runtime/due-alarm.js'
-import type { ScheduleTarget } from './schedule.js'
+import type { DueClock } from '../../../runtime/due-alarm.js'
+import type { ScheduleTarget } from '../../schedule/protocol.js'
 
 /** The header that holds a job's `JobHeader`. The record's key is the job's id. */
 export const QUEUE_HEADER = 'walrus-queue'

@@ -10,7 +10,7 @@ import {
   QUEUE_WORKER_WORDS,
   QUEUE_WORKERS_AT,
   QUEUE_WORKERS_MAX,
-} from '../../runtime/memory/layout.js'
+} from '../../../runtime/memory/layout.js'
 
 // A worker's first word decides, job by job, whether it starts the jobs in the reply to a take, or its relay withdraws them.
 const FREE = 0

@@ -1,6 +1,6 @@
 import { PARTITION_FULL_AT, partitionAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { SharedPartition } from './shared-partition.js'
+import { SharedPartition } from '../common/shared-partition.js'
 
 /** Keeps a credit within its word. */
 const BYTES_MAX = 2 ** 30

@@ -1,0 +1,17 @@
+// Where readers and consumers start and stop.
+
+import { WalrusError } from '@walrus-log/core'
+import * as z from '../../runtime/schema.js'
+
+/** A position in a partition: its start, its end, an offset, or the first record at or after a time. */
+export type ConsumeFrom = 'start' | 'end' | number | Date
+
+/** Where reading stops in a partition: before an offset, or before the first record at or after a time. */
+export type ConsumeTo = number | Date
+
+export const position = z.later(() => z.union([z.literal('start'), z.literal('end'), z.whole(0), z.date()]))
+
+export const endPosition = z.later(() => z.union([z.whole(0), z.date()]))
+
+export const notWithTo = (field: string): WalrusError =>
+  new WalrusError('INVALID_ARGUMENT', `option ${field} cannot be combined with option to; leave one out`, { field })
