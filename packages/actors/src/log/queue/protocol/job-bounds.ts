@@ -1,4 +1,4 @@
-// What a job's own thread and the queue's service both need. Every program loads `queue.ts`, so it is not there.
+// What a job's own thread and the queue's service both need. Every program loads `messages.ts`, so it is not there.
 
 export const SAVED_BYTES_MAX = 16 * 1024
 /** A hundred years. */
