@@ -66,6 +66,12 @@ export function formatRatioCell({ ratio, spread }: Figure): string {
   return `${formatRatio(ratio!)} (${spread!.map(formatRatio).join(' to ')})`
 }
 
+/** Like `formatRatioCell`, but bold if it is a loss. */
+export function formatLossCell(figure: Figure, better: 'more' | 'less'): string {
+  const isLoss = better === 'more' ? figure.ratio! < 1 : figure.ratio! > 1
+  return isLoss ? formatRatioCell(figure).replace(/\S+/, '**$&**') : formatRatioCell(figure)
+}
+
 export function formatList(cases: readonly Case[]): string {
   const width = Math.max(...cases.map(({ name }) => name.length))
   return cases.map(({ name, about }) => `${name.padEnd(width)}  ${about}`).join('\n')

@@ -92,10 +92,12 @@ describe('npm run bench', () => {
     const ours = (name: string, target: number | null) => ({ name: `actors-calls/${name}`, against: 'piscina', target })
     const both = (name: string, target: number | null) => [ours(name, target), ours(`${name}-comlink`, null)]
     expect(figures).toMatchObject([
+      ...both('quiet-rate', null),
       ...both('quiet-latency', null),
       ...both('quiet-cpu', null),
       ...both('in-flight', null),
       ...both('paced-cpu', 1.1),
+      ...both('busy-rate', null),
       ...both('busy-cpu', 1),
       ...both('buffer-latency', 1),
       ours('short-behind-long', 1.05),
@@ -103,7 +105,7 @@ describe('npm run bench', () => {
     ])
     // Windows counts CPU time in steps that are as long as these slices.
     if (process.platform !== 'win32') for (const { name, ratio } of figures) expect(ratio, name).toBeGreaterThan(0)
-    expect(stderr).toMatch(/^\| 1 MB there and back \| latency, µs \|.* \| at most 1 \| [\d.]+ \(/m)
+    expect(stderr).toMatch(/^\| 1 MB there and back \| latency, µs \|.* \| at most 1(, missed)? \| [\d.*]+ \(/m)
   })
 
   it('finds the threads that work under each paced load', { tags: 'deep', timeout: 120_000 }, async () => {

@@ -2,7 +2,7 @@ import { BusyProcess } from '../calls/busy-process.js'
 import type { CallSteps, Slice } from '../calls/calls.process.js'
 import type { ContenderName } from '../calls/contenders.js'
 import { atMost, type Figure, figureOf, median, type Target } from '../figure.js'
-import { formatMarkdownTable, formatNumber, formatRatioCell } from '../report.js'
+import { formatLossCell, formatMarkdownTable, formatNumber } from '../report.js'
 import { runAlternating } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import { type StepProcess, startSteps } from '../workers/steps.js'
@@ -18,10 +18,13 @@ const SLICES_MIN = 3
 const WARM_UP_CALLS = 5000
 const ALL: ContenderName[] = ['walrus', 'piscina', 'comlink']
 const POOLS: ContenderName[] = ['walrus', 'piscina']
-const HEADINGS = ['workload', 'figure', 'Walrus', 'piscina', 'comlink', 'Walrus / piscina', 'aim', 'comlink / piscina']
+const HEADINGS = ['workload', 'figure', 'Walrus', 'piscina', 'comlink', 'Walrus / piscina', 'aim', 'Walrus / comlink']
 
 type Children = Map<ContenderName, StepProcess<CallSteps>>
 type Readings = Partial<Slice & { ms: number; cpuMs: number }>
+
+/** By the name of a row: the median of each contender's slices, in each round. A pool's rows lack comlink. */
+export type CallRounds = Record<string, { walrus: number[]; piscina: number[]; comlink?: number[] }>
 
 interface Row {
   name: string
@@ -51,6 +54,7 @@ const WORKLOADS: Workload[] = [
     step: 'oneAtATime',
     contenders: ALL,
     rows: [
+      { name: 'quiet-rate', reading: 'callsPerSecond' },
       { name: 'quiet-latency', reading: 'latencyMicroseconds' },
       { name: 'quiet-cpu', reading: 'cpuMicroseconds' },
     ],
@@ -72,7 +76,10 @@ const WORKLOADS: Workload[] = [
     step: 'oneAtATime',
     contenders: ALL,
     hasBusyProcess: true,
-    rows: [{ name: 'busy-cpu', reading: 'cpuMicroseconds', target: atMost(1) }],
+    rows: [
+      { name: 'busy-rate', reading: 'callsPerSecond' },
+      { name: 'busy-cpu', reading: 'cpuMicroseconds', target: atMost(1) },
+    ],
   },
   {
     title: '1 MB there and back',
@@ -98,29 +105,34 @@ export const actorsCalls: Case = {
   name: NAME,
   about: 'calls to an actor and to a pool, against piscina and comlink: latency, CPU time, moved buffers and aborts',
   async run(settings) {
-    const children: Children = new Map()
-    const figures: Figure[] = []
-    const cells: string[][] = []
-    try {
-      for (const name of ALL) {
-        const child = await startSteps<CallSteps>('../calls/calls.process.js', [name])
-        children.set(name, child)
-        await child.run('warmUp', scaled(settings, WARM_UP_CALLS))
-      }
-      for (const workload of WORKLOADS) {
-        const roundsOf = await measure(settings, children, workload)
-        for (const row of workload.rows) {
-          const [ours, comlink] = figuresOf(workload, row, roundsOf)
-          figures.push(ours, ...(comlink ? [comlink] : []))
-          cells.push([workload.title, READINGS[row.reading].title, ...cellsOf(ours, comlink)])
-        }
-      }
-    } finally {
-      for (const child of children.values()) await child.kill()
-    }
-    settings.progress(`\n${formatMarkdownTable(HEADINGS, cells, 2)}`)
-    return figures
+    const rounds = await compareCalls(settings)
+    settings.progress(`\n${callsTable(rounds)}`)
+    return WORKLOADS.flatMap(({ rows }) => rows.flatMap((row) => figuresOf(row, rounds)))
   },
+}
+
+export async function compareCalls(settings: Settings): Promise<CallRounds> {
+  const children: Children = new Map()
+  const rounds: CallRounds = {}
+  try {
+    for (const name of ALL) {
+      const child = await startSteps<CallSteps>('../calls/calls.process.js', [name])
+      children.set(name, child)
+      await child.run('warmUp', scaled(settings, WARM_UP_CALLS))
+    }
+    for (const workload of WORKLOADS) {
+      const roundsOf = await measure(settings, children, workload)
+      for (const { name, reading } of workload.rows)
+        rounds[name] = {
+          walrus: roundsOf('walrus', reading),
+          piscina: roundsOf('piscina', reading),
+          ...(workload.contenders.includes('comlink') && { comlink: roundsOf('comlink', reading) }),
+        }
+    }
+    return rounds
+  } finally {
+    for (const child of children.values()) await child.kill()
+  }
 }
 
 /** The median of a contender's slices in each round. */
@@ -149,25 +161,31 @@ async function measure(settings: Settings, children: Children, workload: Workloa
   }
 }
 
-function figuresOf({ contenders }: Workload, { name, reading, target }: Row, roundsOf: RoundsOf): [Figure, Figure?] {
-  const common = { unit: READINGS[reading].unit, against: 'piscina', baselines: roundsOf('piscina', reading) }
-  const ours = figureOf({
-    ...common,
-    name: `${NAME}/${name}`,
-    values: roundsOf('walrus', reading),
-    ...(target && { target }),
-  })
-  if (!contenders.includes('comlink')) return [ours]
-  return [ours, figureOf({ ...common, name: `${NAME}/${name}-comlink`, values: roundsOf('comlink', reading) })]
+/** Walrus against piscina, and then comlink against piscina if it ran. */
+function figuresOf({ name, reading, target }: Row, rounds: CallRounds): Figure[] {
+  const { walrus, piscina, comlink } = rounds[name]
+  const common = { unit: READINGS[reading].unit, against: 'piscina', baselines: piscina }
+  const ours = figureOf({ ...common, name: `${NAME}/${name}`, values: walrus, ...(target && { target }) })
+  return comlink ? [ours, figureOf({ ...common, name: `${NAME}/${name}-comlink`, values: comlink })] : [ours]
 }
 
-function cellsOf(ours: Figure, comlink: Figure | undefined): string[] {
+export function callsTable(rounds: CallRounds): string {
+  const cells = WORKLOADS.flatMap(({ title, rows }) => rows.map((row) => [title, ...cellsOf(row, rounds)]))
+  return formatMarkdownTable(HEADINGS, cells, 2)
+}
+
+function cellsOf(row: Row, rounds: CallRounds): string[] {
+  const { walrus, piscina, comlink } = rounds[row.name]
+  const { title, unit } = READINGS[row.reading]
+  const better = row.reading === 'callsPerSecond' ? 'more' : 'less'
+  const ratioTo = (baselines: number[]): string =>
+    formatLossCell(figureOf({ name: row.name, unit, against: null, values: walrus, baselines }), better)
+  const [{ target, reached }] = figuresOf(row, rounds)
   return [
-    formatNumber(ours.value),
-    formatNumber(ours.baseline!),
-    comlink ? formatNumber(comlink.value) : '',
-    formatRatioCell(ours),
-    ours.target === null ? '' : `at most ${ours.target}`,
-    comlink ? formatRatioCell(comlink) : '',
+    title,
+    ...[walrus, piscina, comlink].map((values) => (values ? formatNumber(median(values)) : '')),
+    ratioTo(piscina),
+    target === null ? '' : `at most ${target}${reached ? '' : ', missed'}`,
+    comlink ? ratioTo(comlink) : '',
   ]
 }

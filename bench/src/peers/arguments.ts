@@ -26,7 +26,7 @@ export const HELP = `Usage: npm run bench peers -- [options]
 Measures the log and its peers on the same workloads, one at a time, in interleaved rounds. Peers are first installed from
 public package registries into the user's cache directory. The written records are read back and verified.
 
-  --headline           only what the README's table needs, including its jobs: five rounds of 1.5 s and at most 1024 MiB
+  --headline           only the README's table: the pipeline, calls, jobs, and appends of 1.5 s and at most 1024 MiB, in five rounds
   --only NAME...       only these peers, and the log itself (see --list)
   --workload NAME...   only these workloads (see --list)
   --rounds N           rounds (7)

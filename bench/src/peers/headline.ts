@@ -1,11 +1,14 @@
 /** What `--headline` measures: the README's table, and little else. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { compareCalls } from '../cases/actors-calls.js'
+import { comparePipelines } from '../cases/pipeline.js'
+import { Patience } from '../machine.js'
 import { compareQueues } from '../queues/compare.js'
 import { PROCESSES } from '../queues/queue.js'
 import { describeMachine } from './machine.js'
 import { CURRENT, THIS_BUILD, versionOf } from './peer/walrus-node.js'
-import type { JobResults, PeerResults } from './results.js'
+import type { Part, PeerResults, Results } from './results.js'
 import type { Progress } from './run/contenders.js'
 import { debianVersion } from './set-up/debian.js'
 import { MANIFESTS } from './set-up/tools.js'
@@ -51,16 +54,42 @@ export function limitToHeadline(peers: readonly PeerResults[]): void {
 const pinned = (folder: string, name: string): string =>
   JSON.parse(readFileSync(join(MANIFESTS, folder, 'package.json'), 'utf8')).dependencies[name]
 
-/** Jobs in one process and in several, with one caller in each process, and with 100 in all. */
-export async function measureJobs(directory: string, rounds: number, progress: Progress): Promise<JobResults> {
-  const settings = { directory, rounds, scale: 1, progress }
+/** Measures the pipeline, the calls and the jobs, unless `results` has them already. Calls `keep` after each. */
+export async function measureParts(
+  results: Results,
+  directory: string,
+  keep: () => void,
+  progress: Progress,
+): Promise<void> {
+  const { rounds } = results.settings
+  const settings = { directory, rounds, scale: 1, progress, patience: new Patience(0, progress), profiler: undefined }
+  const partOf = <Runs>(runs: Runs, peers: Record<string, string>): Part<Runs> => ({
+    machine: describeMachine(directory),
+    versions: { Walrus: versionOf(THIS_BUILD), ...peers },
+    runs,
+  })
+  const Redis = debianVersion(join(MANIFESTS, 'redis'), 'redis-server')
+
+  results.pipeline ??= partOf(await comparePipelines(settings), {
+    Redis,
+    ioredis: pinned('pipeline', 'ioredis'),
+    piscina: pinned('pipeline', 'piscina'),
+  })
+  keep()
+  // These two peers are dependencies of the benchmark's own package.
+  results.calls ??= partOf(await compareCalls(settings), {
+    piscina: pinned('..', 'piscina'),
+    comlink: pinned('..', 'comlink'),
+  })
+  keep()
+  if (results.jobs !== undefined) return
+  // In one process and in several, with one caller in each process, and with 100 in all.
   const runs = []
   for (const processes of [1, PROCESSES]) runs.push(...(await compareQueues(settings, processes, [1, 100 / processes])))
-  const versions = {
-    Walrus: versionOf(THIS_BUILD),
+  results.jobs = partOf(runs, {
     BullMQ: pinned('queues', 'bullmq'),
-    Redis: debianVersion(join(MANIFESTS, 'redis'), 'redis-server'),
+    Redis,
     'better-sqlite3': pinned('npm', 'better-sqlite3'),
-  }
-  return { machine: describeMachine(directory), versions, runs }
+  })
+  keep()
 }

@@ -1,3 +1,5 @@
+import type { CallRounds } from '../cases/actors-calls.js'
+import type { PipelineLoad } from '../cases/pipeline.js'
 import type { QueueRun } from '../queues/compare.js'
 import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
@@ -19,15 +21,20 @@ export interface Results {
     workloads: Workload[]
   }
   peers: PeerResults[]
-  /** Only `--headline` measures these. */
+  /** Only `--headline` measures these three. */
+  pipeline?: Part<PipelineLoad[]> | undefined
+  calls?: Part<CallRounds> | undefined
   jobs?: JobResults | undefined
 }
 
-export interface JobResults {
+/** A comparison that is measured apart from the appends, and so names its own machine and date. */
+export interface Part<Runs> {
   machine: Machine
   versions: { Walrus: string } & Record<string, string>
-  runs: QueueRun[]
+  runs: Runs
 }
+
+export type JobResults = Part<QueueRun[]>
 
 export interface Machine {
   date: string

@@ -32,7 +32,8 @@ export function resumeResults(fresh: Results, earlier: Results): Results {
     const before = earlier.peers.find(({ name }) => name === peer.name)
     return before === undefined ? peer : withEarlier(peer, before)
   })
-  return { ...fresh, settings: { ...fresh.settings, workloads }, peers: [...peers, ...earlierOnly] }
+  // Only `earlier` has the pipeline, the calls and the jobs.
+  return { ...earlier, ...fresh, settings: { ...fresh.settings, workloads }, peers: [...peers, ...earlierOnly] }
 }
 
 /** Keeps the page in the order of a full run, regardless of what was measured last. */

@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeRunDirectory, removeTree } from '../disk.js'
 import type { Arguments } from './arguments.js'
-import { limitToHeadline, measureJobs } from './headline.js'
+import { limitToHeadline, measureParts } from './headline.js'
 import { describeMachine } from './machine.js'
 import { encodePayloads, makePayloads } from './payloads.js'
 import { PEERS } from './peer/peers.js'
@@ -51,11 +51,7 @@ export async function runAll(
 
   if (chosen.plan) return undefined
   const keep = (): void => void (kept !== undefined && writeResults(kept, results))
-  results.jobs = earlier?.jobs
-  if (chosen.headline) {
-    results.jobs ??= await measureJobs(directory, chosen.rounds, progress)
-    keep()
-  }
+  if (chosen.headline) await measureParts(results, directory, keep, progress)
   await runRounds(contenders, planOf(results, workloads), settingsOf(results, directory), keep, progress)
   keep()
   return results

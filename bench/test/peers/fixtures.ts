@@ -79,5 +79,30 @@ export function someJobs(): JobResults {
     turns: { 'walrus-queue': turns(rate, 7), 'bullmq-ids': turns(1000, 9), 'better-sqlite3-ids': turns(4000, 900) },
   })
   const runs = [run(1, 1, 2000), run(1, 100, 20_000), run(4, 1, 3000), run(4, 25, 12_000)]
-  return { machine: someResults().machine, versions: { Walrus: '1.2.3' }, runs }
+  return partOf(runs)
+}
+
+const partOf = <Runs>(runs: Runs) => ({ machine: someResults().machine, versions: { Walrus: '1.2.3' }, runs })
+
+/** A pipeline that accepts faster than Redis, but stores more slowly with one visit per request. */
+export function somePipeline(): NonNullable<Results['pipeline']> {
+  const cpu = { client: 1, web: 2, main: 3, redis: 4 }
+  const runs = (storedRate: number, acceptedRate: number) => [0, 1, 2].map(() => ({ storedRate, acceptedRate, cpu }))
+  return partOf([
+    { visitsPerRequest: 1, rounds: { walrus: runs(500, 4000), redis: runs(1000, 2000) } },
+    { visitsPerRequest: 100, rounds: { walrus: runs(3000, 4000), redis: runs(1000, 2000) } },
+  ])
+}
+
+/** Calls in which Walrus's figure is twice piscina's, except for the rate beside a busy process. */
+export function someCalls(): NonNullable<Results['calls']> {
+  const pools = { walrus: [200, 200, 200], piscina: [100, 100, 100] }
+  const all = { ...pools, comlink: [50, 50, 50] }
+  const names = ['quiet-rate', 'quiet-latency', 'quiet-cpu', 'in-flight', 'paced-cpu', 'busy-cpu', 'buffer-latency']
+  return partOf({
+    ...Object.fromEntries(names.map((name) => [name, all])),
+    'busy-rate': { ...all, walrus: [80, 80, 80] },
+    'short-behind-long': pools,
+    'abort-cpu': pools,
+  })
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { chartsOf, ratesByPeer } from '../../dist/peers/page/charts.js'
 import { pageOf } from '../../dist/peers/page/page.js'
 import { tablesOf } from '../../dist/peers/page/tables-page.js'
-import { measurement, resultsOf, someJobs, someResults, steadily } from './fixtures.js'
+import { measurement, resultsOf, someCalls, someJobs, somePipeline, someResults, steadily } from './fixtures.js'
 
 const page = (results = someResults()) => pageOf(results, chartsOf(results, 'light'), 'plots')
 const tables = (results = someResults()) => tablesOf(results, chartsOf(results, 'light'))
@@ -60,7 +60,18 @@ describe('the benchmark page', () => {
   it("has each queue's rate and ratio with their ranges, and the date of their own run", () => {
     const text = page({ ...someResults(), jobs: someJobs() })
     expect(text).toContain('| 1 × 1 | SQLite | 4,000 (4,000 to 4,000) | 0.50 (0.50 to 0.50) | 900 |')
+    expect(text.match(/^\| \d+ × \d+ \| Walrus /gm)).toHaveLength(4)
     expect(text).toContain('Medians over 3 rounds, with their range. Walrus 1.2.3.\n2026-01-02.')
+  })
+
+  it('marks a lower rate or a longer time of the pipeline and the calls as a loss', () => {
+    const text = page({ ...someResults(), pipeline: somePipeline(), calls: someCalls() })
+    expect(text).toContain('| 1 | Walrus | 500 | **0.50** (0.50 to 0.50) | 4,000 |')
+    expect(text).toContain('| 100 | Walrus | 3,000 | 3.00 (3.00 to 3.00) |')
+    expect(text).toContain('| calls/s | 200 | 100 | 50.0 | 2.00 (2.00 to 2.00) |  | 4.00 (4.00 to 4.00) |')
+    expect(text).toContain(
+      '| latency, µs | 200 | 100 | 50.0 | **2.00** (2.00 to 2.00) | at most 1, missed | **4.00** (',
+    )
   })
 
   it('links a light and a dark version of each plot', () => {

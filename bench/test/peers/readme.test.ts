@@ -9,7 +9,7 @@ import { tablesOf } from '../../dist/peers/page/tables-page.js'
 import { PEERS } from '../../dist/peers/peer/peers.js'
 import type { PeerResults, Results } from '../../dist/peers/results.js'
 import { WORKLOADS } from '../../dist/peers/workload.js'
-import { measurement, resultsOf, someJobs, someResults, steadily } from './fixtures.js'
+import { measurement, resultsOf, someCalls, someJobs, somePipeline, someResults, steadily } from './fixtures.js'
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 const partOf = (results: Results): string => readmePartOf(results, 'docs/internals').replaceAll('&nbsp;', ' ')
@@ -48,11 +48,18 @@ describe("the README's table", () => {
     const results = { ...someResults(), jobs: someJobs() }
     expect(rowsOf(results).slice(1)).toEqual([
       '| Jobs in one process, with one caller | 2,000/s<br>2.0× BullMQ<br>**0.50× SQLite** |',
-      '| The same with 100 callers | 20,000/s<br>20× BullMQ<br>5.0× SQLite |',
-      '| Jobs in 4 processes, with one caller each | 3,000/s<br>3.0× BullMQ<br>**0.75× SQLite** |',
-      '| The same with 25 callers each | 12,000/s<br>12× BullMQ<br>3.0× SQLite |',
+      '| Jobs in 4 processes, with 25 callers each | 12,000/s<br>12× BullMQ<br>3.0× SQLite |',
     ])
     expect(partOf(results)).toContain('7 ms with Walrus, 9 ms with BullMQ and 900 ms with SQLite')
+  })
+
+  it("has the pipeline's stored rates and the calls to an actor, and marks the losses", () => {
+    expect(rowsOf({ ...someResults(), pipeline: somePipeline(), calls: someCalls() }).slice(1)).toEqual([
+      '| A pipeline from HTTP to SQLite, one record per request | 500/s<br>**0.50× Redis with piscina** |',
+      '| The same with 100 per request | 3,000/s<br>3.0× Redis with piscina |',
+      '| One caller awaits each call to an actor | 200/s<br>2.0× piscina<br>4.0× comlink |',
+      '| The same beside a busy process | 80/s<br>**0.80× piscina**<br>1.6× comlink |',
+    ])
   })
 
   it('dates the jobs separately if they are from another run', () => {

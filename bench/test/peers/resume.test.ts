@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Results } from '../../dist/peers/results.js'
 import { resumeResults } from '../../dist/peers/resume.js'
-import { someResults } from './fixtures.js'
+import { someCalls, someJobs, somePipeline, someResults } from './fixtures.js'
 
 /** Results before the first round. */
 function freshResults(): Results {
@@ -17,6 +17,11 @@ describe('resumed results', () => {
   it('keep their earlier rounds', () => {
     const results = resumeResults(freshResults(), someResults())
     expect(results.peers).toEqual(someResults().peers)
+  })
+
+  it('keep the pipeline, the calls and the jobs', () => {
+    const parts = { pipeline: somePipeline(), calls: someCalls(), jobs: someJobs() }
+    expect(resumeResults(freshResults(), { ...someResults(), ...parts })).toMatchObject(parts)
   })
 
   it('keep peers and workloads that are no longer selected', () => {

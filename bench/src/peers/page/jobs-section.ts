@@ -6,7 +6,7 @@ import { formatNumber } from '../../report.js'
 import type { JobResults } from '../results.js'
 import { formatRatio, formatWhole } from '../table.js'
 import { table, withRange } from './markdown.js'
-import { countOf, machineWords } from './sections.js'
+import { conditionsOfPart, NOT_MEASURED } from './sections.js'
 
 export const jobRates = ({ turns }: QueueRun, queue: QueueName): number[] =>
   turns[queue].map(({ jobsPerSecond }) => jobsPerSecond)
@@ -16,12 +16,12 @@ export const jobRatios = (run: QueueRun, peer: QueueName): number[] =>
   jobRates(run, peer).map((rate, round) => run.turns['walrus-queue'][round].jobsPerSecond / rate)
 
 export function jobsSection(jobs: JobResults | undefined): string {
-  const figures = jobs === undefined ? ['This workload has not been measured yet.'] : figuresOf(jobs)
+  const figures = jobs === undefined ? [NOT_MEASURED] : figuresOf(jobs)
   return ['## Jobs', WHAT, ...figures, WHY, METHOD].join('\n\n')
 }
 
-function figuresOf({ machine, versions, runs }: JobResults): string[] {
-  const rows = runs.flatMap((run) =>
+function figuresOf(jobs: JobResults): string[] {
+  const rows = jobs.runs.flatMap((run) =>
     QUEUE_NAMES.map((queue) => [
       `${run.processes} × ${run.callers}`,
       QUEUES[queue],
@@ -31,15 +31,12 @@ function figuresOf({ machine, versions, runs }: JobResults): string[] {
     ]),
   )
   const headings = ['processes × callers', 'queue', 'jobs/s', 'Walrus / queue', ...DETAILS.map((each) => each.heading)]
-  const measured = Object.entries(versions).map((entry) => entry.join(' '))
-  return [
-    table(headings, rows, 2),
-    `Medians over ${countOf(runs[0].turns['walrus-queue'].length)}, with their range. ${measured.join(', ')}.\n${machineWords(machine)}`,
-  ]
+  return [table(headings, rows, 2), conditionsOfPart(jobs, jobs.runs[0].turns['walrus-queue'].length)]
 }
 
 const WHAT = `Each process adds jobs of 200 bytes, and handles jobs with an empty function. A caller awaits one \`add\` after another. Every job has an id and a stored result, and the last
-${formatWhole(JOBS_KEPT)} done jobs are kept. Walrus runs \`walrus.queue\`: on a plain log in one process, and on a [shared log](../guide/shared-log.md) in several.`
+${formatWhole(JOBS_KEPT)} done jobs are kept. Walrus runs \`walrus.queue\`: on a plain log in one process, and on a [shared log](../guide/shared-log.md) in several.
+The README shows the simplest case and the busiest, which are the first and the last of the four.`
 
 const WHY = `SQLite writes and syncs on the calling thread, so a job wakes no other thread, but the event loop waits for the disk. Among several processes, one holds the lock while the
 others' event loops are blocked. Walrus blocks none, and pays for that in CPU time: a job passes from its caller to the queue's service, the writer and a worker, and in a shared log through a socket too.

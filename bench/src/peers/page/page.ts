@@ -4,16 +4,18 @@ import type { Measurement } from '../run/measure.js'
 import { roundsOf } from '../statistics.js'
 import { formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
+import { callsSection } from './calls-section.js'
 import type { Chart } from './chart.js'
 import { jobsSection } from './jobs-section.js'
 import { picture } from './markdown.js'
+import { pipelineSection } from './pipeline-section.js'
 import { capital, countOf, isOf, joined, machineWords, measuredOf, winnersOf } from './sections.js'
 import { TABLES_FILE } from './tables-page.js'
 
 const MEBIBYTE = 2 ** 20
 
 /**
- * Builds the main page: the plots of the README's workloads, the jobs, and the method. The theme of `charts` does not matter, since only their names and titles are
+ * Builds the main page: the plots of the README's appends and their method, the pipeline, the calls and the jobs. The theme of `charts` does not matter, since only their names and titles are
  * used. `plots` is their folder, relative to the page.
  */
 export function pageOf(results: Results, charts: readonly Chart[], plots: string): string {
@@ -23,6 +25,8 @@ export function pageOf(results: Results, charts: readonly Chart[], plots: string
     ...measuredOf(results).map((workload) => plotSection(results, workload, charts, plots)),
     peerSection(results),
     METHOD,
+    pipelineSection(results.pipeline),
+    callsSection(results.calls),
     jobsSection(results.jobs),
   ])
 }

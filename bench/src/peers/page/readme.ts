@@ -1,6 +1,6 @@
 /** Generates the README's table, which goes between two markers. */
 import { median } from '../../figure.js'
-import { QUEUES, type QueueName } from '../../queues/compare.js'
+import { QUEUES, type QueueName, type QueueRun } from '../../queues/compare.js'
 import { CURRENT } from '../peer/walrus-node.js'
 import type { JobResults, Machine, Results } from '../results.js'
 import type { Measurement } from '../run/measure.js'
@@ -29,6 +29,8 @@ const APPENDS: readonly { title: string; workload: string; against: (keyof typeo
   { title: 'The same without a sync', workload: 'none-10', against: ['original', 'Kafka', 'RocksDB'] },
   { title: 'One caller awaits each append', workload: 'each-1-wait', against: ['original', 'RocksDB', 'SQLite'] },
 ]
+/** The second shows what remains of the first without a free core. */
+const CALLS = { 'quiet-rate': 'One caller awaits each call to an actor', 'busy-rate': 'The same beside a busy process' }
 const JOB_RIVALS: readonly QueueName[] = ['bullmq-ids', 'better-sqlite3-ids']
 
 /** Each list of numbers has one for each round. */
@@ -40,7 +42,7 @@ interface Row {
 
 /** Returns '' if nothing was compared. `docs` is the benchmark page's folder, relative to the README. */
 export function readmePartOf(results: Results, docs: string): string {
-  const rows = [...appendRows(results), ...jobRows(results.jobs)]
+  const rows = [...appendRows(results), ...pipelineRows(results), ...callRows(results), ...jobRows(results.jobs)]
   if (rows.length === 0) return ''
   const cells = rows.map(({ title, rates, rivals }) => [
     title,
@@ -74,15 +76,40 @@ function appendRows(results: Results): Row[] {
   })
 }
 
+function rowOf(title: string, rates: number[], rivals: Record<string, number[]>): Row {
+  const ratiosTo = (theirs: number[]): number[] => theirs.map((rate, round) => rates[round] / rate)
+  return { title, rates, rivals: Object.entries(rivals).map(([name, theirs]) => ({ name, ratios: ratiosTo(theirs) })) }
+}
+
+function pipelineRows({ pipeline }: Results): Row[] {
+  return (pipeline?.runs ?? []).map(({ visitsPerRequest: count, rounds }) => {
+    const [ours, theirs] = [rounds.walrus, rounds.redis].map((runs) => runs.map(({ storedRate }) => storedRate))
+    const title =
+      count === 1 ? 'A pipeline from HTTP to SQLite, one record per request' : `The same with ${count} per request`
+    return rowOf(title, ours, { 'Redis with piscina': theirs })
+  })
+}
+
+function callRows({ calls }: Results): Row[] {
+  if (calls === undefined) return []
+  return Object.entries(CALLS).map(([name, title]) => {
+    const { walrus, piscina, comlink } = calls.runs[name]
+    return rowOf(title, walrus, { piscina, comlink: comlink! })
+  })
+}
+
+/** The simplest run and the busiest. The benchmark page has all. */
+const shownOf = ({ runs }: JobResults): QueueRun[] => [runs[0], runs.at(-1)!]
+
 function jobRows(jobs: JobResults | undefined): Row[] {
-  return (jobs?.runs ?? []).map((run) => {
-    const { processes, callers } = run
-    const where = processes === 1 ? 'one process, with one caller' : `${processes} processes, with one caller each`
-    return {
-      title: callers === 1 ? `Jobs in ${where}` : `The same with ${callers} callers${processes === 1 ? '' : ' each'}`,
-      rates: jobRates(run, 'walrus-queue'),
-      rivals: JOB_RIVALS.map((peer) => ({ name: QUEUES[peer], ratios: jobRatios(run, peer) })),
-    }
+  if (jobs === undefined) return []
+  return shownOf(jobs).map((run) => {
+    const where =
+      run.processes === 1
+        ? 'one process, with one caller'
+        : `${run.processes} processes, with ${run.callers} callers each`
+    const rivals = JOB_RIVALS.map((peer) => ({ name: QUEUES[peer], ratios: jobRatios(run, peer) }))
+    return { title: `Jobs in ${where}`, rates: jobRates(run, 'walrus-queue'), rivals }
   })
 }
 
@@ -101,19 +128,22 @@ function formatRival({ name, ratios }: Row['rivals'][number]): string {
 function stallsOf(jobs: JobResults | undefined): string {
   if (jobs === undefined) return ''
   const stallOf = (queue: QueueName): string =>
-    formatWhole(Math.max(...jobs.runs.flatMap(({ turns }) => turns[queue].map(({ stallMs }) => stallMs))))
+    formatWhole(Math.max(...shownOf(jobs).flatMap(({ turns }) => turns[queue].map(({ stallMs }) => stallMs))))
   const [ours, bullmq, sqlite] = (['walrus-queue', ...JOB_RIVALS] as const).map(stallOf)
-  return `\nEach job is synced, run by an empty function, and stored with its result. The longest stall of an event loop in any round was ${ours} ms with Walrus, ${bullmq} ms with BullMQ and ${sqlite} ms with SQLite.`
+  return `\nEach job is synced, run by an empty function, and stored with its result. The longest stall of an event loop in these jobs was ${ours} ms with Walrus, ${bullmq} ms with BullMQ and ${sqlite} ms with SQLite.`
 }
 
-/** Names the jobs' run separately if it is not that of the appends. */
-function conditionsOf({ machine, peers, jobs }: Results, rows: Row[]): string {
+/** Names a part's run separately if it is not that of the appends. */
+function conditionsOf({ machine, peers, pipeline, calls, jobs }: Results, rows: Row[]): string {
   const words = (version: string | null, { date, cores, node }: Machine): string =>
     `version ${version} on ${cores} cores with Node ${node.slice(1)}, on ${date}`
   const appends = words(peers[0].version, machine)
-  const ofJobs = jobs === undefined ? appends : words(jobs.versions.Walrus, jobs.machine)
+  const others = Object.entries({ 'the pipeline': pipeline, calls, jobs }).map(([name, part]) => {
+    const own = part === undefined ? appends : words(part.versions.Walrus, part.machine)
+    return own === appends ? '' : `; for ${name}, ${own}`
+  })
   const rounds = countOf(Math.min(...rows.flatMap(({ rivals }) => rivals.map(({ ratios }) => ratios.length))))
-  return `Measured in ${rounds}: ${appends}${ofJobs === appends ? '' : `; for jobs, ${ofJobs}`}.`
+  return `Measured in ${rounds}: ${appends}${others.join('')}.`
 }
 
 /** Replaces the text between the markers. Returns the README unchanged if it has no markers or `part` is empty. */

@@ -1,4 +1,4 @@
-import type { Machine, Results } from '../results.js'
+import type { Machine, Part, Results } from '../results.js'
 import { compare, roundsOf, workloadOf } from '../statistics.js'
 import { formatRatio } from '../table.js'
 import type { Workload } from '../workload.js'
@@ -20,6 +20,14 @@ export const isOf = ({ name }: Workload, chart: Chart): boolean => chart.name ==
 
 export function machineWords({ date, processor, cores, memoryBytes, system, fileSystem, node }: Machine): string {
   return `${date}. ${processor}, ${cores} cores, ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ${system}, ${fileSystem}, Node ${node}.`
+}
+
+export const NOT_MEASURED = 'This workload has not been measured yet.'
+
+/** The lines below a part's table. */
+export function conditionsOfPart({ machine, versions }: Part<unknown>, rounds: number): string {
+  const measured = Object.entries(versions).map((entry) => entry.join(' '))
+  return `Medians over ${countOf(rounds)}, with their range. ${measured.join(', ')}.\n${machineWords(machine)}`
 }
 
 /** Names the peers that are faster, in one paragraph for each reason. */

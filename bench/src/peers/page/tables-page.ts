@@ -13,7 +13,7 @@ const MILLION = 1e6
 export const TABLES_FILE = 'tables.md'
 const TABLES_HEAD = `# Benchmarks: all tables
 
-This page is generated together with [benchmarks.md](../benchmarks.md), which has the main plots, the jobs and the method.`
+This page is generated together with [benchmarks.md](../benchmarks.md), which has the main plots, the other comparisons and the method.`
 
 export function tablesOf(results: Results, charts: readonly Chart[]): string {
   return joined([

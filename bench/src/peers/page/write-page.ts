@@ -23,8 +23,8 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
   return async (measured) => {
     const file = join(directory, 'benchmarks.json')
     const stored: Partial<Results> = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {}
-    // The jobs are measured separately, and name their own machine and date.
-    const results = { ...measured, jobs: measured.jobs ?? stored.jobs }
+    // A run without `--headline` keeps the stored pipeline, calls and jobs.
+    const results = { ...stored, ...measured }
     writeText(directory, results)
     removePlots(join(directory, PLOTS))
     for (const theme of THEMES) await writeCharts(chartsOf(results, theme), theme, join(directory, PLOTS), render)
