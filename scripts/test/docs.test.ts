@@ -77,6 +77,7 @@ it('every path in ARCHITECTURE.md refers to a folder or to exactly one file', ()
     'packages/core/test',
     'packages/actors/test',
     'packages/kafka/test',
+    'packages/console/test',
     'packages/cluster/test',
     'packages/command/test',
     'test',
