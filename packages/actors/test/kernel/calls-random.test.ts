@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { CallsStory } from './calls-story.js'
 
 const SEEDS = 25
@@ -14,4 +14,8 @@ test('cancellable, waiting and moved messages are handled at most once, in order
   )
   expect(failed).toEqual([])
   if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(CASES))
+})
+
+test('a routee that has refused a message as stopped takes messages again', async () => {
+  await expect(new CallsStory(491676676, newCounts()).run()).resolves.toBeUndefined()
 })

@@ -33,6 +33,8 @@ const POOL_SIZE = 3
 const SENDER_THREADS = [0, 0, 1]
 /** Longer than a story lasts, so such an ask times out only if it was forgotten. */
 const PATIENT_MS = 600_000
+/** Longer than a restart's pause, a short timeout, and the 100 ms for which the router passes over a routee that has refused a message. */
+const QUIET_MS = 150
 const OPTIONS = { mailbox: { bytesMax: 600 }, supervision: { pauseMs: 2, pauseMsMax: 20, restartsMax: 10_000 } }
 
 export class CallsStory {
@@ -213,7 +215,7 @@ export class CallsStory {
     do {
       for (const release of this.#releases.splice(0)) release()
       await this.#system.advance(50)
-    } while (this.#releases.length > 0 || this.#system.dueMs < this.#system.nowMs + 50)
+    } while (this.#releases.length > 0 || this.#system.dueMs < this.#system.nowMs + QUIET_MS)
   }
 
   #checkOutcomes(): void {

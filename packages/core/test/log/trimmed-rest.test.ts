@@ -213,6 +213,17 @@ test('a retention is set on a full disk, and a power failure leaves the old or t
   }
 })
 
+test('a retention is not written in place if its file fails for another reason than a full disk', () => {
+  const disk = new SimulatedDisk()
+  const store = new TopicStore(disk, '/log')
+  const before = store.open('events', {}, { durability: 'disk' }, 1)
+  disk.rename = () => {
+    throw Object.assign(new Error('the disk has failed'), { code: 'EIO' })
+  }
+  expect(() => store.replace({ ...before, retention: { ms: 1000 } })).toThrow('the disk has failed')
+  expect(store.get('events')).toEqual(before)
+})
+
 test.each([
   [512 * MIB, undefined, 1e12, 512 * MIB],
   [512 * MIB, 40 * MIB, 1e12, 10 * MIB],
