@@ -85,5 +85,5 @@ export function formatNumber(value: number): string {
 }
 
 export function formatRatio(ratio: number): string {
-  return ratio >= 100 ? ratio.toFixed(0) : ratio >= 10 ? ratio.toFixed(1) : ratio.toFixed(2)
+  return ratio < 1 ? ratio.toFixed(2) : ratio < 100 ? ratio.toPrecision(3) : ratio.toFixed(0)
 }

@@ -1,3 +1,4 @@
+import { formatRatio } from '../report.js'
 import type { Peer } from './peer.js'
 import type { PeerResults, Results } from './results.js'
 import { compare, roundsOf, workloadOf } from './statistics.js'
@@ -37,8 +38,4 @@ export function formatList(peers: readonly Peer[], workloads: readonly Workload[
 
 export function formatWhole(value: number): string {
   return Math.round(value).toLocaleString('en-US')
-}
-
-export function formatRatio(ratio: number): string {
-  return ratio >= 100 ? ratio.toFixed(0) : ratio >= 10 ? ratio.toFixed(1) : ratio.toFixed(2)
 }

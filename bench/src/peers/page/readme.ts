@@ -116,7 +116,8 @@ function jobRows(jobs: JobResults | undefined): Row[] {
 const isNoisy = (values: number[]): boolean => Math.max(...values) > NOISY_FACTOR * Math.min(...values)
 const range = (values: number[], format: Format): string => ` (${rangeOf(values, format).replaceAll(' ', '&nbsp;')})`
 const formatRate = (rate: number): string => rate.toLocaleString('en-US', { maximumSignificantDigits: 3 })
-const formatTimes = (ratio: number): string => (ratio < 10 ? ratio.toFixed(ratio < 1 ? 2 : 1) : ratio.toFixed(0))
+const formatTimes = (ratio: number): string =>
+  ratio < 1 ? ratio.toFixed(2) : ratio < 10 ? ratio.toPrecision(2) : ratio.toFixed(0)
 
 /** The range is also shown if the rounds disagree on who wins. */
 function formatRival({ name, ratios }: Row['rivals'][number]): string {

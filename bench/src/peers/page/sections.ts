@@ -1,6 +1,6 @@
+import { formatRatio } from '../../report.js'
 import type { Machine, Part, Results } from '../results.js'
 import { compare, roundsOf, workloadOf } from '../statistics.js'
-import { formatRatio } from '../table.js'
 import type { Workload } from '../workload.js'
 import type { Chart } from './chart.js'
 import { REASONS, rivalsOf } from './reasons.js'
