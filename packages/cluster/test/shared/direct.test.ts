@@ -8,7 +8,7 @@ import { ServedTopic } from '@walrus-log/actors/internal/log/raw/served-topic.js
 import { WalrusError } from '@walrus-log/core'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { type Sharer, TIMEOUT_MS } from './one-host.js'
-import { appendAll, collect, named, open, scene } from './two-processes.js'
+import { appendAll, collect, delayAnswer, named, open, scene } from './two-processes.js'
 
 afterEach(() => void vi.restoreAllMocks())
 
@@ -40,14 +40,6 @@ function holdFrames({ direct }: Sharer): () => void {
     spy.mockRestore()
     for (const frame of frames) direct!.send(frame)
   }
-}
-
-/** Delays the owner's answers to the next batch. */
-function delayAnswer({ forwarder }: Sharer, ms: number): void {
-  const { append } = ServedTopic.prototype
-  vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch, settle, fail) {
-    append.call(this, batch, (outcome) => forwarder.machine.after(ms, () => settle(outcome)), fail)
-  })
 }
 
 const appendTogether = (topic: Topic<string>, values: string[]) =>

@@ -3,8 +3,10 @@
 import type { Topic } from '@walrus-log/actors'
 import { ForwardingHost } from '@walrus-log/actors/internal/log/host/remote/forwarding-host.js'
 import { ServedTopic } from '@walrus-log/actors/internal/log/raw/served-topic.js'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { collect, scene } from './two-processes.js'
+import { WalrusError } from '@walrus-log/core'
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import type { Sharer } from './one-host.js'
+import { collect, delayAnswer, scene } from './two-processes.js'
 
 type Batches = AsyncIterable<Iterable<{ value: unknown }>>
 
@@ -22,6 +24,16 @@ const STARTS: [string, (topic: Topic<string>) => Batches][] = [
   ],
 ]
 
+afterEach(() => void vi.restoreAllMocks())
+
+/** Lets appends overtake the next request for the ends. */
+function delayEnds({ main }: Sharer): void {
+  const { ends } = ForwardingHost.prototype
+  vi.spyOn(ForwardingHost.prototype, 'ends').mockImplementationOnce(function (this: ForwardingHost, ...args) {
+    return new Promise<void>((done) => main.machine.after(500, done)).then(() => ends.apply(this, args))
+  })
+}
+
 describe.each(STARTS)('%s from the end', (_, begin) => {
   test('gets what another process appends between the call and the first pull', async () => {
     const { orders, owner, host, run, until } = await scene()
@@ -37,16 +49,8 @@ describe.each(STARTS)('%s from the end', (_, begin) => {
   test.each([0, 1000])('gets an append that overtakes it, and is acknowledged %i ms later', async (lateMs) => {
     const { orders, owner, sharer, run, until } = await scene()
     await owner.run(() => owner.orders.append('before'))
-    const pause = (thread: typeof sharer.main, ms: number) =>
-      new Promise<void>((done) => thread.machine.after(ms, done))
-    const [{ ends }, { append }] = [ForwardingHost.prototype, ServedTopic.prototype]
-    onTestFinished(() => void vi.restoreAllMocks())
-    vi.spyOn(ForwardingHost.prototype, 'ends').mockImplementationOnce(function (this: ForwardingHost, ...args) {
-      return pause(sharer.main, 500).then(() => ends.apply(this, args))
-    })
-    vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch, settle, fail) {
-      append.call(this, batch, (outcome) => owner.sharer.forwarder.machine.after(lateMs, () => settle(outcome)), fail)
-    })
+    delayEnds(sharer)
+    delayAnswer(owner.sharer, lateMs)
     const { values } = await run(() => {
       const batches = begin(orders)
       void orders.append('after')
@@ -65,6 +69,45 @@ test('a read without follow ends where the topic ended at the call', async () =>
   const { values, end } = await run(() => collect(batches))
   await run(() => end)
   expect(values).toEqual(['before'])
+})
+
+describe.each([true, false])('a read that an append overtakes, with a direct connection: %s', (isDirect) => {
+  /** `disturb` decides what becomes of the append. Returns what was read, and whether the append was still pending then. */
+  async function overtakenRead(isEndKnown: boolean, disturb: (owner: Sharer) => void) {
+    const { orders, owner, sharer, host, run, done } = await scene({ isDirect })
+    await run(() => orders.append('own'))
+    if (!isEndKnown) await owner.run(() => owner.orders.append('foreign'))
+    await host.pass(500)
+    delayEnds(sharer)
+    disturb(owner.sharer)
+    let isPending = true
+    const onSettled = () => (isPending = false)
+    const { values, end } = await run(() => {
+      const batches = orders.read()
+      orders.append('after').then(onSettled, onSettled)
+      return collect(batches)
+    })
+    expect(await done(end)).toBeUndefined()
+    return { values, isPending }
+  }
+
+  test.each([0, 1000])('leaves it out, if it is acknowledged %i ms later', async (lateMs) => {
+    const { values } = await overtakenRead(true, (owner) => delayAnswer(owner, lateMs))
+    expect(values).toEqual(['own'])
+  })
+
+  test('does not wait for it in a stalled partition', async () => {
+    const stall = () => vi.spyOn(ServedTopic.prototype, 'append').mockImplementation(() => {})
+    expect(await overtakenRead(true, stall)).toEqual({ values: ['own'], isPending: true })
+  })
+
+  test.each([0, 1000])('does not wait for room in a buffer that refuses it after %i ms', async (lateMs) => {
+    const refuse = ({ forwarder }: Sharer) =>
+      vi.spyOn(ServedTopic.prototype, 'append').mockImplementation((_batch, _settle, fail) => {
+        forwarder.machine.after(lateMs, () => fail(new WalrusError('TOPIC_FULL', 'the buffer is full')))
+      })
+    expect(await overtakenRead(false, refuse)).toEqual({ values: ['own', 'foreign'], isPending: true })
+  })
 })
 
 test('acknowledgements report a durability that another process has made stricter', async () => {

@@ -1,5 +1,6 @@
 import path from 'node:path'
 import type { OpenOptions, Topic, Walrus } from '@walrus-log/actors'
+import { ServedTopic } from '@walrus-log/actors/internal/log/raw/served-topic.js'
 import { CONFIG_FILE, noteLoss, publishFile, readWholeFile, WATERMARKS_FILE } from '@walrus-log/core'
 import { expect, onTestFinished, vi } from 'vitest'
 import { DISKS } from '../../../actors/test/simulation/simulated-host.js'
@@ -107,4 +108,12 @@ export async function scene({ isDirect = true, options = {} as OpenOptions } = {
       return next
     },
   }
+}
+
+/** Delays the owner's answers to the next batch. */
+export function delayAnswer({ forwarder }: Sharer, ms: number): void {
+  const { append } = ServedTopic.prototype
+  vi.spyOn(ServedTopic.prototype, 'append').mockImplementationOnce(function (this: ServedTopic, batch, settle, fail) {
+    append.call(this, batch, (outcome) => forwarder.machine.after(ms, () => settle(outcome)), fail)
+  })
 }

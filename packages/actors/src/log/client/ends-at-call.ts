@@ -21,10 +21,8 @@ export function endsAtCall(
   partition: number | undefined,
   isStart: boolean,
 ): () => Promise<FetchedEnds> {
-  const startsMin = isStart
-    ? topic.partitions.map(({ slot }) => new SharedPartition(memory, slot).durableOffset)
-    : undefined
-  const mark = { number: (Atomics.add(memory.words, HEADER_END_MARKS_AT, 1) + 1) | 0, startsMin }
+  const known = topic.partitions.map(({ slot }) => new SharedPartition(memory, slot).durableOffset)
+  const mark = { number: (Atomics.add(memory.words, HEADER_END_MARKS_AT, 1) + 1) | 0, isStart, known }
   let asked: Promise<FetchedEnds> | undefined
   const ask = (): Promise<FetchedEnds> => {
     if (asked !== undefined) return asked

@@ -18,6 +18,7 @@ import type { EndMark } from '../client/calls.js'
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { Following, PushedWindow, Shortcut } from '../client/shortcut.js'
+import { awaitsBatches } from '../forward/marked-appends.js'
 import type { ReturnedLanes } from '../forward/messages.js'
 import type { DistantPartition } from '../forward/protocol/destination.js'
 import type { RelayReply, RelayRequest } from '../forward/protocol/relay.js'
@@ -362,14 +363,11 @@ export class DirectLink implements Shortcut, FollowsLink {
 
   /** Lowers the partitions' ends to the first batch that was sent directly since the mark. See `EndMark`. */
   async before(mark: EndMark, places: readonly PartitionPlace[], nexts: readonly number[]): Promise<number[]> {
-    const { number, startsMin } = mark
-    const slots = new Set(places.map(({ slot }) => slot))
-    const lanes = startsMin ? [...this.#lanes.values()].filter(({ lane }) => slots.has(lane.slot)) : []
-    await Promise.all(lanes.map((lane) => lane.whenSettled(number)))
-    return nexts.map((next, at) => {
-      const { slot = -1, partition = 0 } = places[at] ?? {}
-      return this.#partitionOf(slot)?.before(number, next, startsMin && (startsMin[partition] ?? 0)) ?? next
-    })
+    const awaited = places.filter(({ partition }, at) => awaitsBatches(mark, partition, nexts[at]))
+    const slots = new Set(awaited.map(({ slot }) => slot))
+    const lanes = [...this.#lanes.values()].filter(({ lane }) => slots.has(lane.slot))
+    await Promise.all(lanes.map((lane) => lane.whenSettled(mark.number)))
+    return nexts.map((next, at) => this.#partitionOf(places[at]?.slot ?? -1)?.before(mark, next) ?? next)
   }
 
   follow(place: PartitionPlace, wake: () => void): Following | undefined {

@@ -7,6 +7,7 @@ import {
   Region,
 } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import type { EndMark } from '../client/calls.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { PushedWindow } from '../client/shortcut.js'
 import { SharedPartition } from '../common/shared-partition.js'
@@ -83,8 +84,8 @@ export class DirectPartition {
   }
 
   /** See `MarkedAppends.before`. */
-  before(mark: number, next: number, startMin: number | undefined): number {
-    return this.#markedLosses === this.shared.losses ? this.#marked.before(mark, next, startMin) : next
+  before(mark: EndMark, next: number): number {
+    return this.#markedLosses === this.shared.losses ? this.#marked.before(mark, this.place.partition, next) : next
   }
 
   /** Copies the batches. */

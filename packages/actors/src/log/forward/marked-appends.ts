@@ -1,3 +1,5 @@
+import type { EndMark } from '../client/calls.js'
+
 /** Beyond this many, the oldest are merged. */
 const MARKS_MAX = 64
 
@@ -10,6 +12,13 @@ export interface MarkedBatch {
   onSettled?: (() => void)[] | undefined
 }
 
+/**
+ * Whether the answer must wait for the batches that were sent since the mark. An end that has not moved includes none of them, so a read of a
+ * stalled partition does not wait. A start takes no such risk: after a loss, it would skip them.
+ */
+export const awaitsBatches = ({ isStart, known }: EndMark, partition: number, next: number): boolean =>
+  isStart || next > (known[partition] ?? 0)
+
 /** Resolves when the last of a lane's batches is `settled`, if it was first sent since the mark. */
 export function whenSettled(batches: readonly MarkedBatch[], mark: number): Promise<void> | undefined {
   const last = batches.at(-1)
@@ -20,7 +29,8 @@ export function whenSettled(batches: readonly MarkedBatch[], mark: number): Prom
 }
 
 export function settled(batch: MarkedBatch | undefined): void {
-  if (batch?.onSettled !== undefined) for (const resolve of batch.onSettled) resolve()
+  if (batch?.onSettled === undefined) return
+  for (const resolve of batch.onSettled.splice(0)) resolve()
 }
 
 /** For one partition: the lowest offset of the batches that this process has sent under each of the latest marks. See `EndMark`. Pure. */
@@ -43,13 +53,13 @@ export class MarkedAppends {
   }
 
   /**
-   * Lowers `next` to the first record that was sent after `since` was set. If that mark has been merged, the result errs on the side that
-   * skips nothing: a read stops late, or starts early. Pass `startMin` if it starts there.
+   * Lowers `next` to the first record that was sent after the mark was set. If that mark has been merged, the result errs on the side that
+   * skips nothing: a read stops late, or starts early.
    */
-  before(since: number, next: number, startMin?: number): number {
+  before({ number: since, isStart, known }: EndMark, partition: number, next: number): number {
     const merged = this.#merged
-    const isEarly = startMin !== undefined && merged !== undefined && isSince(merged.mark, since)
-    let end = isEarly ? Math.min(next, Math.max(merged.offset, startMin)) : next
+    const isEarly = isStart && merged !== undefined && isSince(merged.mark, since)
+    let end = isEarly ? Math.min(next, Math.max(merged.offset, known[partition] ?? 0)) : next
     for (const { mark, offset } of this.#lowest) if (isSince(mark, since)) end = Math.min(end, offset)
     return end
   }
