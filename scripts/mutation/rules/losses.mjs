@@ -69,9 +69,24 @@ export const LOSS_RULES = [
     '«lane.whenSettled(mark.number)»',
     'undefined',
   ]),
+  timeOfCall('leaves it out', 'a read that stops at them waits too', [
+    'log/forward/marked-appends',
+    '«next > (known[partition] ?? 0)»',
+    'false',
+  ]),
+  timeOfCall('in a stalled partition', 'a read does not wait if they have not moved', [
+    'log/forward/marked-appends',
+    '«next > (known[partition] ?? 0)»',
+    'true',
+  ]),
+  timeOfCall('for room in a buffer', 'a read does not wait for a batch that was refused', [
+    'log/forward/forwarded-lane',
+    '«this.#doubts[0]?.attempts > 0»',
+    'true',
+  ]),
   lateEnds('has every record', 'merged marks do not shorten a read', [
-    'log/forward/forwarding-loop',
-    'ends.next, «startMin»)',
-    'startMin ?? 0',
+    'log/forward/marked-appends',
+    'isEarly = «isStart» &&',
+    'true',
   ]),
 ]
