@@ -41,7 +41,7 @@ class Shop {
 
   /** @param {number} count */
   async sellMore(count) {
-    for (const goal = this.sales + count; this.sales < goal; ) await once(this.process, 'message')
+    for (const goal = this.sales + count; this.sales < goal;) await once(this.process, 'message')
   }
 
   async kill() {

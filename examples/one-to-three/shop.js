@@ -35,7 +35,7 @@ export class Shop {
 
   /** Bills the next `count` orders after the group's cursor. @param {number} count */
   async bill(count) {
-    for (const end = this.billed.length + count; this.billed.length < end; ) {
+    for (const end = this.billed.length + count; this.billed.length < end;) {
       const orders = await this.#billing.read({ limit: end - this.billed.length, wait: true })
       for (const { keyText, value } of orders) {
         if (keyText !== customerOf(value.number)) throw new Error(`order ${value.number} has lost its customer`)

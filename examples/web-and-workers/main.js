@@ -48,7 +48,7 @@ async function shop(customer) {
 const customers = Array.from({ length: CUSTOMERS }, (_, customer) => shop(customer))
 
 for (const [at, victim] of running.entries()) {
-  for (const count = accepted.length + ORDERS_PER_KILL; accepted.length < count; ) await sleep(10)
+  for (const count = accepted.length + ORDERS_PER_KILL; accepted.length < count;) await sleep(10)
   await kill(victim)
   console.log(`killed a ${victim.name} process after ${accepted.length} orders`)
   running[at] = await start(victim.name)

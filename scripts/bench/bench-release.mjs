@@ -61,7 +61,7 @@ const minutesSoFar = () => (performance.now() / 60_000).toFixed(1)
 
 /** Repeats a step until the time is up. @param {number} ms @param {() => Promise<unknown>} step */
 async function repeatFor(ms, step) {
-  for (const endMs = performance.now() + ms; performance.now() < endMs; ) await step()
+  for (const endMs = performance.now() + ms; performance.now() < endMs;) await step()
 }
 
 /** The ratio of the first subject's rate to the second's. @param {Subject[]} subjects @param {string} name */

@@ -182,7 +182,7 @@ countCalls(Date, 'now', 'clockReads')
 const stopCounting = promiseHooks.onInit(() => counts.promises++)
 // A race decides in which run the write-ahead log is created. That happens once, and takes hundreds of calls, so such a run is repeated.
 const hasWal = () => fs.existsSync(join(walrus.directory, '.wal'))
-for (let hadWal; hadWal !== hasWal(); ) {
+for (let hadWal; hadWal !== hasWal();) {
   hadWal = hasWal()
   Object.assign(counts, { promises: 0, lookups: 0, clockReads: 0, messages: 0, fileCalls: 0 })
   await run()

@@ -74,7 +74,7 @@ export async function measureRatios(workloads, measurePair, { leftMs, needs = ne
   )
   /** @type {Map<Place, number>} */
   const lastPairMs = new Map()
-  for (let hasMeasured = true; hasMeasured; ) {
+  for (let hasMeasured = true; hasMeasured;) {
     hasMeasured = false
     for (const place of workloads.keys()) {
       const open = rows.filter((row) => row.place === place && needs(row.ratios))

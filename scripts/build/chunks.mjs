@@ -188,7 +188,7 @@ function importsIn(sourceOf, graph) {
  */
 export function requireNoCycle(chunks) {
   const left = new Map(chunks.map(({ fileName, imports }) => [fileName, imports]))
-  for (let size = -1; size !== left.size; ) {
+  for (let size = -1; size !== left.size;) {
     size = left.size
     for (const [name, imports] of left) if (!imports.some((imported) => left.has(imported))) left.delete(name)
   }

@@ -139,7 +139,7 @@ export class Network {
   async #refuseWhileClosed(server, port) {
     if (!server.listening) return
     server.close()
-    for (let isOpen = false; !isOpen && !this.#isClosed; ) {
+    for (let isOpen = false; !isOpen && !this.#isClosed;) {
       await pause(PROBE_MS)
       const probe = connect({ host: NODE_HOST, port })
       isOpen = await once(probe, 'connect').then(

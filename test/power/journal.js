@@ -21,7 +21,7 @@ export function readJournal(file) {
   const journal = fs.readFileSync(file)
   /** @type {Entry[]} */
   const entries = []
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const bytes = journal.subarray(at + HEADER_BYTES, at + HEADER_BYTES + journal.readUInt32LE(at + LENGTH_AT))
     const [kind, disk] = [String.fromCharCode(journal[at]), journal[at + DISK_AT]]
     if (kind === 'W') entries.push({ type: 'write', disk, position: journal.readDoubleLE(at + POSITION_AT), bytes })

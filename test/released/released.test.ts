@@ -36,7 +36,7 @@ interface NodesContent {
 
 async function entriesOf(client: TextConnection, topic: string): Promise<string[]> {
   const entries: string[] = []
-  for (let offset = '0'; ; ) {
+  for (let offset = '0'; ;) {
     const [answer] = await client.ask(`FETCH ${topic} 1 ${offset}`)
     const found = /^OK (\d+) (.*)$/s.exec(answer)
     if (found === null) return entries

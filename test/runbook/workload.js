@@ -81,7 +81,7 @@ const lineOf = ({ offset, timestamp, key, value }) => `${offset} ${timestamp} ${
  * @param {() => Promise<boolean>} isDone
  */
 async function settle(isDone) {
-  for (const endMs = Date.now() + PATIENCE_MS; !(await isDone()) && Date.now() < endMs; ) await sleep(50)
+  for (const endMs = Date.now() + PATIENCE_MS; !(await isDone()) && Date.now() < endMs;) await sleep(50)
 }
 
 export class Workload {

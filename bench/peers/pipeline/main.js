@@ -51,9 +51,9 @@ async function runStage(stream) {
 
 async function runSink() {
   const connection = connect()
-  for (let previous = await sink.run(null, { name: 'load' }); ; ) {
+  for (let previous = await sink.run(null, { name: 'load' }); ;) {
     let { texts, last } = await read(connection, 'rows', previous ?? '0', SINK_RECORDS_MAX, 0)
-    for (const endMs = Date.now() + SINK_WAIT_MS; texts.length < SINK_RECORDS_MAX && Date.now() < endMs; ) {
+    for (const endMs = Date.now() + SINK_WAIT_MS; texts.length < SINK_RECORDS_MAX && Date.now() < endMs;) {
       const more = await read(
         connection,
         'rows',

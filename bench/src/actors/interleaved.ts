@@ -47,7 +47,7 @@ export async function interleavedWorkload(options: Interleaved): Promise<Rates> 
     for (const [way, { run }] of running) {
       const count = operationsOf(way, operations)
       let lastMs = 0
-      for (const untilMs = performance.now() + allMs; performance.now() < untilMs; ) {
+      for (const untilMs = performance.now() + allMs; performance.now() < untilMs;) {
         const fromMs = performance.now()
         await run(count)
         lastMs = performance.now() - fromMs

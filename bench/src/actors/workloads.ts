@@ -51,7 +51,7 @@ async function burst(
   count: number,
   valueFor: (number: number) => unknown,
 ): Promise<void> {
-  for (let number = 0; number < count; ) {
+  for (let number = 0; number < count;) {
     const receiver = receivers[number % receivers.length]
     if (post.to(receiver).work(valueFor(number)) === false) await post.ready(receiver)
     else number++

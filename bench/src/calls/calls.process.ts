@@ -49,7 +49,7 @@ async function runSlice<Answer>(sliceMs: number, load: Load<Answer>): Promise<Sl
   const cpuBefore = process.cpuUsage()
   const startMs = performance.now()
   async function runCaller(caller: number): Promise<void> {
-    for (let nowMs = startMs; nowMs < startMs + sliceMs; ) {
+    for (let nowMs = startMs; nowMs < startMs + sliceMs;) {
       if (pauseMs > 0) {
         await sleep(pauseMs)
         nowMs = performance.now()

@@ -108,7 +108,7 @@ export function barePreads({ files, bytes, chunkBytes }: BarePreads): number {
   let left = bytes
   for (const file of files) {
     const descriptor = openSync(file, 'r')
-    for (let position = 0; left > 0; ) {
+    for (let position = 0; left > 0;) {
       const count = readSync(descriptor, chunk, 0, Math.min(chunkBytes, left), position)
       if (count === 0) break
       position += count

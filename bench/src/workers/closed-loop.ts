@@ -27,7 +27,7 @@ export async function closedLoop(
   const beginMs = performance.now() + ms / 5
   const endMs = beginMs + ms
   const run = async (client: number): Promise<void> => {
-    for (let startMs = performance.now(); startMs < endMs; ) {
+    for (let startMs = performance.now(); startMs < endMs;) {
       await append(client)
       const nowMs = performance.now()
       if (startMs >= beginMs) latencies.push(nowMs - startMs)

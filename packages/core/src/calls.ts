@@ -8,8 +8,7 @@ export type CallMessage = readonly ['call', id: number, name: string, args: read
 
 /** The response to the call with the same id. */
 export type AnswerMessage =
-  | readonly ['answer', id: number, value: unknown]
-  | readonly ['failure', id: number, error: EncodedError]
+  readonly ['answer', id: number, value: unknown] | readonly ['failure', id: number, error: EncodedError]
 
 /** The methods that another thread, process or host serves. Caller and callee import the same table. */
 export type CallTable<Table> = { [Name in keyof Table]: (...args: never[]) => unknown }

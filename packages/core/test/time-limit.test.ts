@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 /** Returns the time at which an 8 s limit expires. `during` is called at each step, and returns how late the timer fires. */
 function expiryMs(during: (limit: TimeLimit, nowMs: number) => number): number {
   const limit = new TimeLimit(8000, 0)
-  for (let nowMs = 0; ; ) {
+  for (let nowMs = 0; ;) {
     const delayMs = limit.nextCheckMs(nowMs)
     nowMs += delayMs + during(limit, nowMs)
     if (limit.check(nowMs) <= 0) return nowMs

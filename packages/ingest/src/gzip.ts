@@ -69,7 +69,7 @@ export async function* gunzip(handle: FileHandle, fileBytes: number): AsyncGener
 
 /** Reads the file in pieces. Each piece's `end` is the file position after it. */
 async function* piecesOf(handle: FileHandle, from: number, to: number): AsyncGenerator<Buffer & { end: number }> {
-  for (let position = from; position < to; ) {
+  for (let position = from; position < to;) {
     const length = Math.min(PIECE_BYTES, to - position)
     const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(length), 0, length, position)
     if (bytesRead === 0) return

@@ -60,7 +60,7 @@ async function detected(input: Input, settings: OpenSettings, signal: AbortSigna
   const source = await openSource(input, signal)
   let layout: Layout | undefined
   try {
-    for (let bytesMax = HEAD_BYTES; !layout; ) {
+    for (let bytesMax = HEAD_BYTES; !layout;) {
       const { bytes, isEnd } = await source.peek(bytesMax)
       const isLast = isEnd || bytes.length >= HEAD_BYTES
       // A pipe may stall for a long time, so try with the bytes so far. For a file, wait for the full head.

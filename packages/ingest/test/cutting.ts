@@ -73,7 +73,7 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
   }
 
   let read = 0
-  for (let at = 0; at < bytes.length && !cutter.isOver; ) {
+  for (let at = 0; at < bytes.length && !cutter.isOver;) {
     const space = cutter.space()
     const size = Math.min(reads[Math.min(read++, reads.length - 1)], space.length, bytes.length - at)
     space.set(bytes.subarray(at, at + size))

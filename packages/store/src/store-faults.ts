@@ -5,15 +5,7 @@ import { isWalrusError, WalrusError } from '@walrus-log/core'
  * size. `unsupported`: the server lacks a feature, or is not an S3 server.
  */
 export type StoreFault =
-  | 'transient'
-  | 'credentials'
-  | 'permission'
-  | 'bucket'
-  | 'region'
-  | 'clock'
-  | 'certificate'
-  | 'damaged'
-  | 'unsupported'
+  'transient' | 'credentials' | 'permission' | 'bucket' | 'region' | 'clock' | 'certificate' | 'damaged' | 'unsupported'
 
 /** Stores the fault as an own property of the error, so that `encodeError` carries it to other threads. */
 export function storeError(fault: StoreFault, message: string, cause?: unknown): WalrusError {

@@ -48,7 +48,7 @@ async function write({ topics, clients, depth, seconds }: Extract<Order, { do: '
   const endMs = startMs + seconds * 1000
   let waitMsMax = 0
   async function waitForEach(producer: Producer<Uint8Array>, client: number): Promise<void> {
-    for (let sentMs = performance.now(); sentMs < endMs; ) {
+    for (let sentMs = performance.now(); sentMs < endMs;) {
       await producer.append(valueFor(client, counts[client]++))
       const nowMs = performance.now()
       waitMsMax = Math.max(waitMsMax, nowMs - sentMs)

@@ -113,7 +113,7 @@ export class EventLoop {
 
 /** Lets promises settle and lazily loaded modules finish loading, which takes real time. */
 async function drain(): Promise<void> {
-  for (let loaded: Promise<unknown> | undefined; loaded !== partsLoaded(); ) {
+  for (let loaded: Promise<unknown> | undefined; loaded !== partsLoaded();) {
     loaded = partsLoaded()
     await loaded
     await realTurn()

@@ -57,10 +57,10 @@ function crashingType(seed = 1, idleMs = 60_000) {
   let running = start()
   const pass = async (ms: number): Promise<void> => {
     for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
-      for (let hasWork = true; hasWork; ) {
+      for (let hasWork = true; hasWork;) {
         await sending.run()
         if (!running.link.isDead) await running.system.run()
-        for (hasWork = false; log.step(); ) hasWork = true
+        for (hasWork = false; log.step();) hasWork = true
       }
       await sending.advance(STEP_MS)
       if (!running.link.isDead) await running.system.advance(STEP_MS)

@@ -73,10 +73,10 @@ async function cartScene(given: Partial<EntitiesOptions> = {}, reentrant = true)
   }
   let running = start()
   async function run<Result>(awaited?: Promise<Result>): Promise<Result | undefined> {
-    for (let hasWork = true; hasWork; ) {
+    for (let hasWork = true; hasWork;) {
       await sending.run()
       await running.system.run()
-      for (hasWork = false; log.step(); ) hasWork = true
+      for (hasWork = false; log.step();) hasWork = true
     }
     return awaited
   }

@@ -46,9 +46,9 @@ export function setUp(spansProcesses: boolean, given: Partial<EntitiesOptions> =
   const settings = checkEntitiesOptions({ topic: 'lists', ...given })
   /** Runs until nothing more can happen without advancing the clock. */
   const run = async (): Promise<void> => {
-    for (let hasWork = true; hasWork; ) {
+    for (let hasWork = true; hasWork;) {
       await system.run()
-      for (hasWork = false; log.step(); ) hasWork = true
+      for (hasWork = false; log.step();) hasWork = true
     }
   }
   const pass = async (ms: number): Promise<void> => {

@@ -19,9 +19,9 @@ export function simulatedType(spansProcesses: boolean, given: Partial<EntitiesOp
   const settings = checkEntitiesOptions({ topic: 'lists', ...given })
   /** Runs until nothing more can happen without advancing the clock. */
   const run = async (): Promise<void> => {
-    for (let hasWork = true; hasWork; ) {
+    for (let hasWork = true; hasWork;) {
       await system.run()
-      for (hasWork = false; log.step(); ) hasWork = true
+      for (hasWork = false; log.step();) hasWork = true
     }
   }
   const pass = async (ms: number): Promise<void> => {

@@ -82,7 +82,7 @@ describe('a router', () => {
       await system.run()
     }
     expect(router.tell.slow('x')).toBe(false)
-    for (let done = 0; done < sent; ) {
+    for (let done = 0; done < sent;) {
       await system.run()
       const open = gates.splice(0)
       done += open.length

@@ -23,7 +23,7 @@ describe('a doorbell, under every interleaving', () => {
     }
   }
   const work = (words: Int32Array, total: number) => (): void => {
-    for (let done = 0; done < total; ) {
+    for (let done = 0; done < total;) {
       const seen = Atomics.load(words, WORK)
       if (seen === done) sleepUntilRung(words, BELL, () => Atomics.load(words, WORK) !== done)
       done = seen

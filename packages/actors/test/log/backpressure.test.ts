@@ -20,7 +20,7 @@ const turns = async (count: number): Promise<void> => {
  */
 async function fill(producer: { send(value: string): boolean }, prefix: string): Promise<string[]> {
   const sent: string[] = []
-  for (let refusals = 0; refusals < 3; ) {
+  for (let refusals = 0; refusals < 3;) {
     const value = `${prefix} ${String(sent.length).padStart(6, '0')}`.padEnd(1000)
     if (producer.send(value)) {
       sent.push(value)

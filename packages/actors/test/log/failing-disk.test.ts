@@ -220,7 +220,7 @@ test('a writer that dies while handling a failed sync leaves no unacknowledged r
   for (const at of [2, 5]) {
     // The second round kills the writer at the file system calls that the first round skipped.
     let thenDieAt = at === 2 ? 1 : 1 + stride / 2
-    for (let isOver = false; !isOver && thenDieAt <= 30; ) {
+    for (let isOver = false; !isOver && thenDieAt <= 30;) {
       const directory = temporaryDirectory()
       const walrus = await openFaulty(directory)
       const done: Outcome[] = []

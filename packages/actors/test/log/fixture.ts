@@ -192,7 +192,7 @@ export async function runProcess<Message>(
  * than Linux, it just waits for some turns of the event loop.
  */
 export async function othersAsleep(): Promise<void> {
-  for (let idleChecks = 0; idleChecks < 3; ) {
+  for (let idleChecks = 0; idleChecks < 3;) {
     for (let turn = 0; turn < 100; turn++) await new Promise((resolve) => setImmediate(resolve))
     idleChecks = isAnyOtherRunnable() ? 0 : idleChecks + 1
   }

@@ -25,7 +25,7 @@ function smallDisk({ skip }: TestContext, bytes = DISK_BYTES): string {
 function fill(directory: string): void {
   const file = fs.openSync(path.join(directory, `filler-${Math.random()}`), 'w')
   try {
-    for (let bytes = 64 * 1024; bytes >= 1; ) {
+    for (let bytes = 64 * 1024; bytes >= 1;) {
       try {
         fs.writeSync(file, new Uint8Array(bytes))
       } catch {

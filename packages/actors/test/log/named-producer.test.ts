@@ -175,11 +175,11 @@ describe('explicit sequences', () => {
     await topic.producer().append('of nobody')
     const producer = await opened(topic)
     const random = randomOf('pieces')
-    for (let done = 0; done < 600; ) {
+    for (let done = 0; done < 600;) {
       const from = Math.max(done - Math.floor(random() * 60), 0)
       const until = done + Math.floor(random() * 30)
       const acks: Promise<Ack | Ack[]>[] = []
-      for (let sequence = from; sequence < until; ) {
+      for (let sequence = from; sequence < until;) {
         const count = Math.min(1 + Math.floor(random() * 5), until - sequence, sequence < done ? done - sequence : 9)
         const values = names(count, sequence)
         if (random() < 0.5) acks.push(producer.appendBatch(values, { sequence }))

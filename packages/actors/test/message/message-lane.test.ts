@@ -27,7 +27,7 @@ function pair(ringBytes: number, start = 0): Pair {
 function roundTrip({ sender, receiver }: Pair, messages: readonly unknown[]): unknown[] {
   const received: unknown[] = []
   for (const message of messages) sender.send(message)
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     received.push(...receiver.receive())
     more = sender.flush()
   }

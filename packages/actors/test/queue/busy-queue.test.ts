@@ -27,7 +27,7 @@ class Busy extends Script {
   }
 
   async #work(): Promise<void> {
-    for (let outcomes: Outcome[] = []; ; ) {
+    for (let outcomes: Outcome[] = []; ;) {
       const taking = this.poll({ parallel: 100, ending: outcomes.map(([job]) => job) })
       if (outcomes.length > 0) this.send({ op: 'report', worker: 1, outcomes, progress: [] }).catch(() => {})
       outcomes = grantsOf(await taking).map(([job]) => {
@@ -105,7 +105,7 @@ describe('pacing', () => {
     world.delayMs = (call) => (call === 'append' ? SYNC_MS / 2 : 0)
     let granted: number[] = []
     const work = async (worker: number): Promise<void> => {
-      for (let outcomes: Outcome[] = []; ; ) {
+      for (let outcomes: Outcome[] = []; ;) {
         const taking = world.poll({ worker, parallel: 100, ending: outcomes.map(([job]) => job) })
         const { sequence } = world
         if (outcomes.length > 0) world.send({ op: 'report', worker, outcomes, progress: [] }).catch(() => {})

@@ -10,7 +10,7 @@ const ERROR: [string, null] = ['error', null]
 async function preview(world: Script, state: JobState): Promise<() => Promise<number>> {
   const { seen: before, nowMs } = await world.ask({ op: 'status' })
   return async () => {
-    for (let total = 0; ; ) {
+    for (let total = 0; ;) {
       const count = await world.ask({ op: 'clearCounted', state, before, countedMs: nowMs! })
       if (count === 0) return total
       total += count

@@ -55,7 +55,7 @@ async function bytesPerStart(
     return batch
   }
   const before = counted.bytes
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const grants = await world.take({ parallel: 100 })
     await world.report(grants, 'done')
     left -= grants.length

@@ -137,7 +137,7 @@ export class DiskPartition {
   read(offset: number, bytesMax: number): QueueBatches {
     const reader = new SegmentReader(this.#disk, DIRECTORY)
     let region = Region.allocate(Math.min(Math.ceil(bytesMax / 8) * 8, SEGMENT_BYTES))
-    for (let start = reader.locate(offset); ; ) {
+    for (let start = reader.locate(offset); ;) {
       const { bytes, next, bytesNeeded } = reader.fill(start, region, this.end, true, this.#durable)
       let from = 0
       while (from < bytes && batchBaseOffset(region, from) + batchRecordCount(region, from) <= offset)

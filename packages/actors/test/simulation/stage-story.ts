@@ -126,7 +126,7 @@ export class StageStory {
   run(): void {
     this.#runToEnd()
     // A verdict must not outlive its record: the same offsets run again.
-    for (const endMs = this.#nowMs + FORGET_MS + this.#options.verdictMsMax + STEP_MS; this.#nowMs <= endMs; )
+    for (const endMs = this.#nowMs + FORGET_MS + this.#options.verdictMsMax + STEP_MS; this.#nowMs <= endMs;)
       this.#step()
     assert(this.#blame.isEmpty, 'the parent forgets the suspects that the cursors have passed')
     this.#reset()

@@ -68,7 +68,7 @@ describe('credit-based flow control, under every interleaving', () => {
     }
   }
   const receive = (words: Int32Array, count: number) => (): void => {
-    for (let begun = 0; begun < count; ) {
+    for (let begun = 0; begun < count;) {
       const tail = waitForTail(words, begun)
       for (; begun < tail; begun++) if (addBegun(words, CELL, BYTES)) show(words, ROOM, SENDER_BELL)
     }
@@ -115,7 +115,7 @@ describe('the wait for lane space, under every interleaving', () => {
     }
   }
   const receive = (words: Int32Array, count: number) => (): void => {
-    for (let head = 0; head < count; ) {
+    for (let head = 0; head < count;) {
       head = waitForTail(words, head)
       Atomics.store(words, HEAD, head)
       if (isWakeRequested(words, 0, head)) show(words, ROOM, SENDER_BELL)

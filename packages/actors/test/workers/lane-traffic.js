@@ -65,7 +65,7 @@ export function sendAll({ words, region, place, seed, entryBytesMax, receiverBel
   const lane = new LaneWriter(region, new AtomicWords(words), place, MESSAGE_FRAMING)
   const random = seededNumbers(seed)
   const bytesMax = Math.min(entryBytesMax, lane.entryBytesMax)
-  for (let number = 0, bytes = sizeOf(random, bytesMax); number < count; ) {
+  for (let number = 0, bytes = sizeOf(random, bytesMax); number < count;) {
     let at = lane.claim(bytes)
     if (at < 0) {
       // Including the padding at the end of the ring, an entry may need twice its size.
@@ -92,7 +92,7 @@ export function receiveAll({ words, region, place, seed, entryBytesMax, receiver
   const random = seededNumbers(seed)
   const bytesMax = Math.min(entryBytesMax, place.ringBytes / 2)
   let sleeps = 0
-  for (let number = 0; number < count; ) {
+  for (let number = 0; number < count;) {
     if (!lane.refresh()) {
       sleeps++
       sleepUntilRung(words, receiverBell, () => lane.refresh())

@@ -9,7 +9,7 @@ const walrus = await Walrus.open(directory, { writerThreadsMax: 2 })
 async function ingest(durability, number) {
   const topic = await walrus.topic(durability, { codec: 'utf8', partitions: 2, durability, segmentBytes: 16 << 10 })
   const producer = topic.producer()
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     /** @type {(by: number) => string} */
     const value = (by) => `${run} ${number} ${index + by} ${'x'.repeat(((index + by) * 13) % 700)}`
     /** @type {[number, Promise<import('#actors/index.js').Ack>][]} */

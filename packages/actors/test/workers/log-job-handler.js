@@ -22,7 +22,7 @@ export default async function handle({ kind, directory, value }, context) {
   function spin(isOver = () => false) {
     while (!isOver()) {
       note(id)
-      for (const endMs = Date.now() + 5; Date.now() < endMs; );
+      for (const endMs = Date.now() + 5; Date.now() < endMs;);
     }
   }
   /** @param {() => void} action */
@@ -87,7 +87,7 @@ export default async function handle({ kind, directory, value }, context) {
     },
     'full heap'() {
       // Without a call such as this one, Node 26 never interrupts the loop.
-      for (const kept = []; ; ) kept.push(new Array(1000).fill(performance.now()))
+      for (const kept = []; ;) kept.push(new Array(1000).fill(performance.now()))
     },
     'leave a throw': () =>
       leave(() => {
@@ -105,7 +105,7 @@ export default async function handle({ kind, directory, value }, context) {
       note(id)
       for (;;) {
         out.append(next++).catch(() => {})
-        for (const endMs = performance.now() + 0.2; performance.now() < endMs; );
+        for (const endMs = performance.now() + 0.2; performance.now() < endMs;);
       }
     },
     async rows() {

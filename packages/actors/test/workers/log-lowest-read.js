@@ -11,7 +11,7 @@ class LowestReadFileSystem extends NodeFileSystem {
     if (!file.endsWith('.log') || !file.includes(path.join(path.sep, 't', '0', path.sep))) return inner
     const read = inner.read.bind(inner)
     inner.read = (target, offset, length, position) => {
-      for (let seen = Atomics.load(lowest, 0); position >= SEGMENT_HEADER_BYTES && position < seen; ) {
+      for (let seen = Atomics.load(lowest, 0); position >= SEGMENT_HEADER_BYTES && position < seen;) {
         seen = Atomics.compareExchange(lowest, 0, seen, position)
       }
       return read(target, offset, length, position)

@@ -218,6 +218,6 @@ function appendStaged(disk: BackupDisk, from: string, to: string, config: TopicC
 
 function compress(fs: FileSystem, directory: string, openBase: number, { compression = 'none' }: TopicConfig): void {
   if (compression === 'none') return
-  for (let step = { done: 0, isMore: true }; step.isMore; )
+  for (let step = { done: 0, isMore: true }; step.isMore;)
     step = compressNext(fs, directory, openBase, step.done, compression, () => false)
 }

@@ -163,7 +163,7 @@ export class StagedPartition {
   /** Resolves to false if a trim removed records before they were copied. */
   async #copyBatches(ends: LogEnds): Promise<boolean> {
     let isComplete = true
-    for (let { first } = ends; this.#next < ends.next; ) {
+    for (let { first } = ends; this.#next < ends.next;) {
       const offset = Math.max(this.#next, first)
       const piece = offset < ends.next ? await this.#read(offset, PIECE_BYTES) : undefined
       if (piece !== undefined && !isBatches(piece)) {

@@ -106,7 +106,7 @@ export class Spread {
   /** Moves items across the widest gap in `counts` until `tryMove` has failed for every gap above 1. Returns true if any item moved. */
   #closeGaps(counts: readonly number[], tryMove: (from: number, to: number) => boolean): boolean {
     const failed = new Set<number>()
-    for (let hasMoved = false; ; ) {
+    for (let hasMoved = false; ;) {
       let [gap, pair] = [1, -1]
       for (let from = 0; from < counts.length; from++) {
         for (let to = 0; to < counts.length; to++) {

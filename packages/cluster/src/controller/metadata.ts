@@ -126,7 +126,7 @@ export class Metadata {
       })
     })
     try {
-      for (let retries = 0; !isDecided; ) {
+      for (let retries = 0; !isDecided;) {
         this.#requireOpen(signal)
         const isAccepted = await this.#tryPropose(data)
         const retryMs = backoffMs(retries, RETRY_MS, RETRY_MS_MAX)
@@ -150,7 +150,7 @@ export class Metadata {
   /** Resolves once a leader responds. All callers share one polling loop. */
   #waitForLeader(): Promise<void> {
     const poll = async (): Promise<void> => {
-      for (let hasLeader = false; !hasLeader && !this.#closed.signal.aborted; ) {
+      for (let hasLeader = false; !hasLeader && !this.#closed.signal.aborted;) {
         await pause(this.#machine, PAUSE_MS)
         hasLeader = await this.#group.readIndex().then(
           () => true,

@@ -79,7 +79,7 @@ export class RaftStore {
 
   *#writes(): Generator<RaftWrite> {
     const log = this.#log
-    for (let offset = log.first; offset < log.next; ) {
+    for (let offset = log.first; offset < log.next;) {
       const batches = log.read(offset)!
       for (const value of valuesOf(batches).values) {
         const write = packr.unpack(value!) as RaftWrite

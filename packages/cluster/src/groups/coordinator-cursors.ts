@@ -116,7 +116,7 @@ export class CoordinatorCursors implements Cursors {
   /** Clients ask for a shortening only at the log's usual length. While the disk has room, this waits without a timer or a message. */
   async #watchRoom(): Promise<void> {
     const calls = this.#replica.ask.with({ timeoutMs: Number.POSITIVE_INFINITY })
-    for (let beyond: number | null = null; !this.isOver; ) {
+    for (let beyond: number | null = null; !this.isOver;) {
       const isShort = Number.isFinite(this.#roomBytes)
       const end: number | QueueEnd | undefined = await calls.leaseEnd(this.#lease, beyond, isShort)
       if (end === undefined) return
@@ -144,7 +144,7 @@ export class CoordinatorCursors implements Cursors {
 
   async #catchUp(): Promise<void> {
     const { first, committed } = await this.#status()
-    for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
+    for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed;) {
       const batches = await this.#replica.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
       if (batches === undefined || isError(batches)) throw notCoordinatorError()
       visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))

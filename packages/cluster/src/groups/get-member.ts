@@ -105,7 +105,7 @@ export class GetMember {
   async #read(from: number, end: number, count = Number.POSITIVE_INFINITY) {
     const values: Uint8Array[] = []
     let next = this.#firstFrom(from)
-    for (let bytes = 0; next < end && values.length < count && bytes < ANSWER_BYTES; ) {
+    for (let bytes = 0; next < end && values.length < count && bytes < ANSWER_BYTES;) {
       const { first, values: read } = this.#values
       if (next < first || next >= first + read.length) {
         try {

@@ -42,7 +42,7 @@ async function readCursors({ reads }: Options): Promise<Map<string, number>> {
   const partition = partitionKey(FORMER_CURSORS_TOPIC, 0)
   const cursors = new Map<string, number>()
   const ends = await reads.endsOf(partition)
-  for (let offset = ends.first; offset < ends.next; ) {
+  for (let offset = ends.first; offset < ends.next;) {
     const { first, values } = await reads.read(partition, offset)
     for (const value of values.slice(offset - first).filter((value) => value !== undefined)) {
       const record = packr.unpack(value) as FormerRecord

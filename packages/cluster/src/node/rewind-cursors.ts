@@ -68,7 +68,7 @@ function readCursors(fs: FileSystem, log: PartitionLog): CursorTable {
   const reader = new ReplicaReader(fs, log.directory)
   const written = { baseOffset: log.openBaseOffset, position: log.positionWritten }
   try {
-    for (let offset = log.offsetFirst; offset < log.offsetNext; )
+    for (let offset = log.offsetFirst; offset < log.offsetNext;)
       offset = visitRecords(reader.read(offset, log.offsetNext, PIECE_BYTES, written)!, take)
   } finally {
     reader.close()

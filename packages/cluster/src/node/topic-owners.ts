@@ -65,7 +65,7 @@ export class TopicOwners {
     const { first, next } = await this.#reads.endsOf(partition)
     // Start at the leader's first local record. Failing on manually trimmed records would block the trim that discards them.
     const { firstHere = first } = await this.#leaderOf(partition).copyStatus(partition)
-    for (let from = Math.max(first, firstHere, start), searched = 0; from < next && searched < JOURNAL_SEARCH_BYTES; ) {
+    for (let from = Math.max(first, firstHere, start), searched = 0; from < next && searched < JOURNAL_SEARCH_BYTES;) {
       const { bytes, next: after } = await this.#read(partition, from)
       const region = Region.allocate(bytes.length)
       region.u8.set(bytes)

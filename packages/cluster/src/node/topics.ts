@@ -174,7 +174,7 @@ export class Topics {
     rebase?: (config: TopicConfig) => TopicRequest,
   ): Promise<TopicConfig> {
     requireReplicated(request)
-    for (let config: TopicConfig | undefined; ; ) {
+    for (let config: TopicConfig | undefined; ;) {
       await this.#metadata.refresh(signal)
       const entry = this.#catalog.topics.get(topic)
       if (entry?.createdMs !== createdMs) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${topic}`)

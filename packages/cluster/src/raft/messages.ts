@@ -119,12 +119,4 @@ export interface Outdated extends Envelope {
 }
 
 export type RaftMessage =
-  | Append
-  | AppendAccepted
-  | AppendRejected
-  | SnapshotChunk
-  | SnapshotChunkAck
-  | TakeOver
-  | VoteRequest
-  | Vote
-  | Outdated
+  Append | AppendAccepted | AppendRejected | SnapshotChunk | SnapshotChunkAck | TakeOver | VoteRequest | Vote | Outdated

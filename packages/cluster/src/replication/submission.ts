@@ -22,18 +22,11 @@ export interface Submission {
  * After a refusal, the sender resends in order from its first uncommitted batch. The leader detects duplicates.
  */
 export type SubmissionRefusal =
-  | 'not-holder'
-  | 'sequence'
-  | 'fenced'
-  | 'malformed'
-  | 'full'
-  | 'buffer-full'
-  | 'unknown-producer'
+  'not-holder' | 'sequence' | 'fenced' | 'malformed' | 'full' | 'buffer-full' | 'unknown-producer'
 
 /** A batch's offset, as `ProducerTable.check` reports it, or the reason for refusing it. */
 export type BatchOutcome =
-  | number
-  | Extract<SubmissionRefusal, 'sequence' | 'fenced' | 'full' | 'buffer-full' | 'unknown-producer'>
+  number | Extract<SubmissionRefusal, 'sequence' | 'fenced' | 'full' | 'buffer-full' | 'unknown-producer'>
 
 /** The reply to a submission: each batch's outcome, once all accepted batches are committed, or a refusal of the whole submission. */
 export type SubmissionReply = BatchOutcome[] | Extract<SubmissionRefusal, 'not-holder' | 'malformed'>

@@ -89,7 +89,7 @@ export class Election {
 
   async #run(): Promise<void> {
     const { machine } = this.#options
-    for (let searches = 0; !this.#isClosed; ) {
+    for (let searches = 0; !this.#isClosed;) {
       try {
         if (await this.#search()) searches = 0
         else await this.#pause(backoffMs(searches++, SEARCH_MS_MIN, SEARCH_MS_MAX))

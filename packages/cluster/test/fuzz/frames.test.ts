@@ -91,7 +91,7 @@ test('a frame reader splits frames by their length prefixes, and rejects those a
     check(bytes, random) {
       const bytesMax = 32
       const expected: string[] = []
-      for (let at = 0; at + 4 <= bytes.length; ) {
+      for (let at = 0; at + 4 <= bytes.length;) {
         const length = bytes.readUInt32LE(at)
         at += 4 + length
         if (length === 0 || length > bytesMax) expected.push('refused')

@@ -48,7 +48,7 @@ export async function kafkaScene(size = 3, ways: Partial<Ways> = {}, prepare: (w
   const readAll = async (): Promise<string[]> => {
     const client = connect(await leader())
     const values: string[] = []
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const { error, records } = await done(fetch(client, offset))
       expect(error).toBe('NONE')
       if (records.length === 0) return values

@@ -79,7 +79,7 @@ test("a running node's backup can be restored into a new cluster without duplica
   await plain.append(Buffer.alloc(2_000_000, 0xff), { key: 'a' })
   await plain.append(null)
   const billing = orders.consumer('billing')
-  for (let count = 0; count < 4; ) count += (await billing.read({ wait: true })).length
+  for (let count = 0; count < 4;) count += (await billing.read({ wait: true })).length
   await billing.commit()
   await billing.close()
   for (const entry of entries.slice(0, 3)) expect(await old.ask('GET trips')).toEqual([`OK ${entry}`])

@@ -162,7 +162,7 @@ export class AdministeredGroup implements Load {
       const pause = this.#pause
       const read = async () => ((await consumer.read(1).catch(unlessUnavailable)) ?? []).at(0)
       let record = await read()
-      for (let isWaiting = pause !== undefined; isWaiting && record === undefined && this.#isRunning; ) {
+      for (let isWaiting = pause !== undefined; isWaiting && record === undefined && this.#isRunning;) {
         isWaiting = !pause!.isOver
         await worker.pause(500)
         record = await read()

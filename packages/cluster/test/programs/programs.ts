@@ -145,7 +145,7 @@ export class Programs implements Load {
     const name = random() < 0.5 ? `program ${host}` : undefined
     // After this many, producers are short-lived: they release their lanes when idle, and reuse each other's ids.
     if (random() < 0.5) for (let count = 0; count < 64; count++) topic.producer()
-    for (let number = 0; this.#isProducing; ) {
+    for (let number = 0; this.#isProducing;) {
       const producer = topic.producer(name === undefined ? { partition } : { partition, producerId: name })
       const sent = { producer: name ?? `${host}:${number}`, partition: partition ?? ANY }
       let isOver = false

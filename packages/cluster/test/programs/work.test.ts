@@ -34,7 +34,7 @@ test('two lagging readers split their reads evenly between the followers, and do
   const end = 1 + rounds * 32
   const read = vi.spyOn(Replica.prototype, 'read')
   async function readAll({ destination }: ConnectedProgram): Promise<void> {
-    for (let offset = 1; offset < end; ) {
+    for (let offset = 1; offset < end;) {
       const bytes = Buffer.from((await destination.read(place, offset, 8 * 216, end))!)
       expect(Number(bytes.readBigUInt64LE(0))).toBe(offset)
       offset += bytes.length / 216

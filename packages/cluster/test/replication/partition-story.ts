@@ -367,7 +367,7 @@ export class PartitionStory {
     node.watermark = committed
     if (committed <= node.checked) return
     node.disk.calmly(() => {
-      for (let offset = Math.max(node.checked, log.first); offset < committed; ) {
+      for (let offset = Math.max(node.checked, log.first); offset < committed;) {
         const batches = log.read(offset, committed)!
         for (const [value, at] of namesOf(batches.bytes)) {
           if (at >= this.committedRecords.length) this.committedRecords.push(value)

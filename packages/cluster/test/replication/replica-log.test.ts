@@ -35,7 +35,7 @@ function append(log: ReplicaLog, batches: number, valueBytes: number): void {
 /** Reads from `from` to the end. Returns the first offset of each read. */
 function readToEnd(log: ReplicaLog, from: number, bytesMax: number): number[] {
   const firsts: number[] = []
-  for (let offset = from; offset < log.next; ) {
+  for (let offset = from; offset < log.next;) {
     const { first, next } = log.read(offset, log.next, bytesMax)!
     firsts.push(first)
     offset = next

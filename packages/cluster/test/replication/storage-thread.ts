@@ -154,7 +154,7 @@ export function append(log: ReplicaLog, value: string): void {
 /** The log's values, joined. */
 export function textOf(log: ReplicaLog): string {
   let text = ''
-  for (let offset = log.first; offset < log.next; ) {
+  for (let offset = log.first; offset < log.next;) {
     offset = visitRecords(log.read(offset)!, ({ value }) => {
       text += Buffer.from(value!).toString().trim()
     })

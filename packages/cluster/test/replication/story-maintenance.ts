@@ -67,7 +67,7 @@ export function requireComplete(
   isCompacted: boolean,
 ): void {
   const names: string[] = []
-  for (let offset = first; offset < committed; ) {
+  for (let offset = first; offset < committed;) {
     const { bytes, next } = log.read(offset, committed)!
     for (const [name, at] of namesOf(bytes)) if (at >= first) names.push(name)
     offset = next

@@ -270,7 +270,7 @@ export class OneHost {
   async pass(ms: number, isSo: () => boolean = () => false): Promise<boolean> {
     const { clock } = this
     const endMs = clock.nowMs() + ms
-    for (await ticks(); !isSo(); ) {
+    for (await ticks(); !isSo();) {
       switchTo(undefined)
       if (clock.nextMs > endMs) {
         clock.moveTo(endMs)

@@ -287,7 +287,7 @@ export class Story {
   /** Meanwhile sends jobs, and restarts killed workers. */
   async pass(ms: number, isOver = () => false): Promise<void> {
     const { stage } = this
-    for (const endMs = stage.nowMs() + ms; stage.nowMs() < endMs && !isOver(); ) {
+    for (const endMs = stage.nowMs() + ms; stage.nowMs() < endMs && !isOver();) {
       for (; this.#restartsMs[0] <= stage.nowMs(); this.#restartsMs.shift()) this.startWorker()
       if (stage.nowMs() >= this.#sendAtMs) {
         this.#sendAtMs = stage.nowMs() + SEND_MS

@@ -113,7 +113,7 @@ describe('pipelined requests', () => {
     client.socket.write(Buffer.concat(Array(count).fill(frame('GET t'))))
     // Wait until the cursor stops moving while another client is being served.
     const other = connect()
-    for (let before = -1; before !== handler.topics.get('t')!.cursor; ) {
+    for (let before = -1; before !== handler.topics.get('t')!.cursor;) {
       before = handler.topics.get('t')!.cursor
       for (let n = 0; n < 50; n++) await other.ask('METRICS')
     }

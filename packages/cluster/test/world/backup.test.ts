@@ -98,7 +98,7 @@ function contentOf(original: SimulatedDisk, topic: string, directory = TARGET) {
   let sequences = 0
   for (let partition = 0; partition < config.partitions; partition++) {
     const log = openPartition({ fs, dateMs: () => 0 }, `${directory}/${topic}/${partition}`, config, partition)
-    for (let offset = log.first; offset < log.next; ) {
+    for (let offset = log.first; offset < log.next;) {
       offset = visitRecords(log.read(offset)!, ({ key, value }) => {
         records.push({ key: `${key && Buffer.from(key)}`, value: value && Number(Buffer.from(value)) })
       })

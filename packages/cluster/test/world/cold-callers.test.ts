@@ -14,7 +14,7 @@ const values = (count: number): string[] => Array.from({ length: count }, (_, nu
 /** Fetches all entries from the start of `lease`. */
 async function fetchAll(world: World, client: Client, lease: number): Promise<string[]> {
   const fetched: string[] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const answer = await world.settled('the answer', client.ask(`FETCH ${TOPIC} ${lease} ${offset}`))
     if (answer === 'EMPTY') return fetched
     const [, next, value] = /^OK (\d+) (.*)$/.exec(answer!) ?? expect.fail(answer)

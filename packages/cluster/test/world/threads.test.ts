@@ -145,7 +145,7 @@ test('a quiet node starts no thread, and a busy one spreads its replicas', async
   const [node] = world.nodes
   const producers = [0, 1, 2].map((partition) => topic.producer({ partition }))
   const work = async (): Promise<void> => {
-    for (const endMs = world.clock.nowMs() + 3000; world.clock.nowMs() < endMs; )
+    for (const endMs = world.clock.nowMs() + 3000; world.clock.nowMs() < endMs;)
       await done(Promise.all(producers.map((producer) => append(producer, 'x'))))
   }
   await work()

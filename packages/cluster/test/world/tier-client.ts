@@ -120,7 +120,7 @@ export class TierClient {
   readBackup(fs: FileSystem, directory: string): { first: number; next: number } {
     const config = new TopicStore(fs, directory).get(TOPIC)
     const log = openPartition({ fs, dateMs: () => 0 }, `${directory}/${TOPIC}/0`, config, 0)
-    for (let offset = log.first; offset < log.next; ) offset = this.#check(log.read(offset)!)
+    for (let offset = log.first; offset < log.next;) offset = this.#check(log.read(offset)!)
     log.close()
     return { first: log.first, next: log.next }
   }
@@ -128,7 +128,7 @@ export class TierClient {
   /** Reads and verifies all records, and returns the partition's first offset. */
   async readAll(): Promise<number> {
     const { first } = await this.insist((cluster) => cluster.ends(this.place))
-    for (let offset = first; offset < this.records.length; ) offset = await this.insist(() => this.readAt(offset))
+    for (let offset = first; offset < this.records.length;) offset = await this.insist(() => this.readAt(offset))
     return first
   }
 }

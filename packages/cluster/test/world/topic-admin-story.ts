@@ -239,7 +239,7 @@ export class TopicAdminStory {
     if (first < trimmed || first > firstMax)
       throw new Error(`${who} begins at ${first}, and ${trimmed} records were trimmed`)
     const found: (string | undefined)[] = []
-    for (let offset = first; offset < records.length; ) {
+    for (let offset = first; offset < records.length;) {
       const { first: from, values } = valuesOf(await read(offset))
       for (; offset < from + values.length; offset++)
         found[offset] = values[offset - from] && Buffer.from(values[offset - from]!).toString()

@@ -480,7 +480,7 @@ export class World {
     )
     await ticks()
     this.#watch()
-    for (const endMs = this.clock.nowMs() + withinMs; !isSettled; ) {
+    for (const endMs = this.clock.nowMs() + withinMs; !isSettled;) {
       if (this.clock.nextMs > endMs) throw new Error(`timed out after ${withinMs / 1000} s waiting for: ${what}`)
       const program = this.#begin()
       if (program === undefined) continue

@@ -103,7 +103,7 @@ export class Output {
     if (this.#file === undefined) return this.#stream.write(text)
     const bytes = Buffer.from(text)
     try {
-      for (let at = 0; at < bytes.length; ) at += fs.writeSync(this.#file, bytes, at)
+      for (let at = 0; at < bytes.length;) at += fs.writeSync(this.#file, bytes, at)
     } catch (error) {
       this.#error = error as NodeJS.ErrnoException
     }

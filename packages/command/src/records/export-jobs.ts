@@ -98,7 +98,7 @@ async function* unfinishedJobs(
     yield jobs
     if (page.at(-1)!.job >= seen) break
   }
-  for (let from = seen; ; ) {
+  for (let from = seen; ;) {
     const { seen: end } = await queue.status({ signal })
     const replaced = await replacedIds(queue, from, end, signal)
     const missing = replaced && new Set(replaced.filter((id) => !exported.has(id)))

@@ -108,7 +108,7 @@ async function jobsOf(walrus: Walrus, now: TopicStats, then: TopicStats): Promis
   const queue = await walrus.queue(now.topic, { mustExist: true })
   const [{ first, next: to }] = now.partitions
   let added = 0
-  for (let from = Math.max(endOf(then.partitions), first); from < to; ) {
+  for (let from = Math.max(endOf(then.partitions), first); from < to;) {
     try {
       for await (const batch of queue.topic.read({ from, to }))
         for (const { offset } of batch) [added, from] = [added + 1, offset + 1]

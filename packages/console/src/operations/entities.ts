@@ -41,7 +41,7 @@ export const ENTITY_OPERATIONS = {
     async ({ walrus, signal }, { topic, ...options }) => {
       const { reminders, ...counts } = await (await walrus.storedEntities(topic)).reminders({ ...options, signal })
       const shown: (ShownReminder & { key: string })[] = []
-      for (let left = ROWS_LENGTH_MAX; shown.length < reminders.length && left >= 0; ) {
+      for (let left = ROWS_LENGTH_MAX; shown.length < reminders.length && left >= 0;) {
         const reminder = showReminder(reminders[shown.length])
         left -= JSON.stringify(reminder).length
         shown.push(reminder)

@@ -66,7 +66,7 @@ const searchSlice: ScanMap<unknown, SlicePart> = (batches, { partition, from, to
       const copy = batch.copy()
       kept.push({ count: offsets.length, show: () => showIn(copy, offsets) })
     }
-    for (keptMatches += offsets.length; keptMatches - kept[0].count >= limit; ) keptMatches -= kept.shift()!.count
+    for (keptMatches += offsets.length; keptMatches - kept[0].count >= limit;) keptMatches -= kept.shift()!.count
   }
   for (const { show } of kept) for (const record of show()) part.records.push(record)
   return part

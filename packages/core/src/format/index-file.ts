@@ -157,7 +157,7 @@ export function decodeIndexParts(
   region.u8.set(bytes)
   const entries = new Float64Array(Math.floor(bytes.length / INDEX_ENTRY_BYTES) * INDEX_ENTRY_NUMBERS)
   let numbers = 0
-  for (let at = 0; at + INDEX_PART_HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + INDEX_PART_HEADER_BYTES <= bytes.length;) {
     const entryCount = region.u32[(at + INDEX_PART_ENTRY_COUNT_AT) >>> 2]
     const end = at + INDEX_PART_HEADER_BYTES + entryCount * INDEX_ENTRY_BYTES
     if (region.u32[(at + INDEX_PART_SEGMENT_ID_AT) >>> 2] !== segmentId || end > bytes.length) break

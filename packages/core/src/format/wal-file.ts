@@ -116,7 +116,7 @@ export function decodeWalFile(
 ): number | undefined {
   let damageAt: number | undefined
   let end = 0
-  for (let at = 0; at + WAL_FRAME_HEADER_BYTES <= region.byteLength; ) {
+  for (let at = 0; at + WAL_FRAME_HEADER_BYTES <= region.byteLength;) {
     const length = intactLength(region, at, fileId, file)
     if (length === undefined) {
       at += ALIGNMENT_BYTES
@@ -151,7 +151,7 @@ function intactLength(region: Region, at: number, fileId: number, file: string):
 
 /** Returns false at the first invalid entry. */
 function decodeEntries(region: Region, from: number, to: number, onEntry: (entry: WalEntry) => void): boolean {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const bytesAt = at + WAL_ENTRY_HEADER_BYTES
     if (bytesAt > to || region.u32[(at + ENTRY_RESERVED_AT) >>> 2] !== 0) return false
     const length = region.u32[(at + ENTRY_LENGTH_AT) >>> 2]

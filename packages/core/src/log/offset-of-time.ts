@@ -14,7 +14,7 @@ export function offsetOfTime(fs: FileSystem, directory: string, end: number, tim
   try {
     window ??= Region.allocateHashed(READ_CHUNK_BYTES)
     let region = window
-    for (let from = reader.locateTimestamp(timestampMs, end); ; ) {
+    for (let from = reader.locateTimestamp(timestampMs, end); ;) {
       const filled = reader.fill(from, region, end, true)
       if (filled.bytesNeeded !== undefined) region = Region.allocateHashed(filled.bytesNeeded)
       else if (filled.bytes === 0 && filled.gap === undefined) return end

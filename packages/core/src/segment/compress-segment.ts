@@ -186,7 +186,7 @@ export function inflateSegment(fs: FileSystem, directory: string, baseOffset: nu
     writeTemporary(fs, temporary, (target) => {
       const chunk = new Uint8Array(READ_CHUNK_BYTES)
       const end = Math.min(rawBytes ?? file.size(), file.size())
-      for (let position = 0; position < end; ) {
+      for (let position = 0; position < end;) {
         const bytes = file.read(chunk, 0, Math.min(chunk.length, end - position), position)
         target.write(chunk, 0, bytes, position)
         position += bytes

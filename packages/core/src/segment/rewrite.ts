@@ -36,7 +36,7 @@ export class UnprovenTail {
  */
 export function rewrite(file: OpenFile, from: number, to: number): void {
   const chunk = new Uint8Array(Math.min(to - from, READ_CHUNK_BYTES))
-  for (let position = from; position < to; ) {
+  for (let position = from; position < to;) {
     const bytes = file.read(chunk, 0, Math.min(chunk.length, to - position), position)
     if (bytes === 0) return
     file.write(chunk, 0, bytes, position)

@@ -183,7 +183,7 @@ function findLater(
   onBatch: ScanOptions['onLaterBatch'],
 ): LaterBatches {
   const later: LaterBatches = { batchCount: 0, positionFirst: -1, offsetFirst: -1, acknowledgedOffset: 0 }
-  for (let next: number | undefined = from; ; ) {
+  for (let next: number | undefined = from; ;) {
     next = findNext(window, next, segmentId, offset)
     if (next === undefined) return later
     const position = next
@@ -243,7 +243,7 @@ class ScanWindow {
 
   /** First aligned position from `from` on where a batch may begin. */
   findMagic(from: number): number | undefined {
-    for (let position = from; ; ) {
+    for (let position = from; ;) {
       this.#load(position, BATCH_HEADER_BYTES)
       if (this.#available < BATCH_HEADER_BYTES) return undefined
       const last = this.at + this.#available - BATCH_HEADER_BYTES

@@ -11,7 +11,7 @@ export function* copyInPieces(
   const target = fs.open(to, 'create')
   try {
     const chunk = new Uint8Array(READ_CHUNK_BYTES)
-    for (let position = 0; position < bytesMax; ) {
+    for (let position = 0; position < bytesMax;) {
       const bytes = source.read(chunk, 0, Math.min(chunk.length, bytesMax - position), position)
       if (bytes === 0) break
       target.write(chunk, 0, bytes, position)

@@ -349,7 +349,7 @@ describe('compaction, checked against a model,', () => {
         let nowMs = START_MS
         for (const each of steps) {
           if (each === 'compact') {
-            for (let isMore = true; isMore; ) isMore = compact(place, log, { nowMs, keysMax: 3 }).isMore
+            for (let isMore = true; isMore;) isMore = compact(place, log, { nowMs, keysMax: 3 }).isMore
           } else if (each === 'compress') compressAll(place, { compression: 'lz4' })
           else if (each === 'wait') nowMs += 600
           else if (each === 'reopen') {

@@ -106,7 +106,7 @@ test.each([false, true])('a reader recovers dropped pages from the write-ahead l
   const reader = new WalSegmentReader(fs, directory, { skip })
   const region = Region.allocateHashed(65_536)
   let text = ''
-  for (let at = reader.locate(0); at.offset < values.length; ) {
+  for (let at = reader.locate(0); at.offset < values.length;) {
     const { bytes, next, gap } = reader.fill(at, region, values.length, true)
     expect(gap).toBeUndefined()
     text += region.bytes.toString('latin1', 0, bytes)

@@ -242,7 +242,7 @@ describe('a reader in skip mode', () => {
 function recordEnds(directory: string, base: number): number[] {
   const bytes = fs.readFileSync(path.join(directory, segmentFileName(base)))
   const ends: number[] = []
-  for (let at = 64; at < bytes.length && bytes.readUInt32LE(at + 24) > 0; ) {
+  for (let at = 64; at < bytes.length && bytes.readUInt32LE(at + 24) > 0;) {
     at += bytes.readUInt32LE(at + 24)
     ends.push(at)
   }

@@ -41,7 +41,7 @@ function bytesTo(
   const reader = new SegmentReader(files, directory)
   const region = Region.allocate(READ_CHUNK_BYTES)
   try {
-    for (let from = locate(reader); ; ) {
+    for (let from = locate(reader); ;) {
       expect(from.offset).toBeLessThanOrEqual(offset)
       const { bytes, next } = reader.fill(from, region, end, true)
       expect(bytes).toBeGreaterThan(0)

@@ -45,7 +45,7 @@ function read(cache: IndexCache, directory: string, offset: number) {
   }
   const reader = new SegmentReader(files, directory)
   try {
-    for (let { start, end } = cache.locate(reader, offset); ; ) {
+    for (let { start, end } = cache.locate(reader, offset); ;) {
       expect(start.offset).toBeLessThanOrEqual(offset)
       const { bytes, next } = reader.fill(start, region, offset + 1, true, end)
       expect(bytes).toBeGreaterThan(0)

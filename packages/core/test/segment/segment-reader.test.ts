@@ -22,7 +22,7 @@ describe('a segment reader', () => {
     const reader = readerOf(directory)
     const steps: (string | number)[] = []
     let region = Region.allocate(400)
-    for (let from: ReadPosition = reader.locate(0); ; ) {
+    for (let from: ReadPosition = reader.locate(0); ;) {
       const fill = reader.fill(from, region, 5, true)
       if (fill.bytesNeeded !== undefined) {
         expect(fill).toMatchObject({ bytes: 0, next: from })

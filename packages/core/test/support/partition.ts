@@ -61,7 +61,7 @@ export function readRecords(
   const records: ReadRecord[] = []
   try {
     let region = Region.allocate(regionBytes)
-    for (let position = reader.locate(from); ; ) {
+    for (let position = reader.locate(from); ;) {
       const fill = reader.fill(position, region, highWatermark, true)
       if (fill.bytesNeeded !== undefined) {
         region = Region.allocate(fill.bytesNeeded)

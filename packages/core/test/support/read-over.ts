@@ -25,7 +25,7 @@ export function readOver(
   let region = Region.allocate(regionBytes)
   let offset = offsetFirst
   try {
-    for (let position = reader.locate(offsetFirst); ; ) {
+    for (let position = reader.locate(offsetFirst); ;) {
       const fill = reader.fill(position, region, offsetNext, true)
       if (fill.bytesNeeded !== undefined) {
         region = Region.allocate(fill.bytesNeeded)

@@ -253,7 +253,7 @@ export class SimulatedDisk implements FileSystem {
 
   /** Allocates space for a write, and returns the number of bytes that fit. */
   #takeSpace(node: SimulatedFile, bytes: number, position: number): number {
-    for (let at = position; at < position + bytes; ) {
+    for (let at = position; at < position + bytes;) {
       const sector = Math.floor(at / SECTOR_BYTES)
       const next = Math.min((sector + 1) * SECTOR_BYTES, position + bytes)
       if (!node.allocated.has(sector)) {
@@ -296,7 +296,7 @@ export class SimulatedDisk implements FileSystem {
 
   /** Syncs in a random order, so that a crash may find any of them done. */
   async syncTogether({ files, directories }: Unsynced): Promise<void> {
-    for (const left = [...files, ...directories]; left.length > 0; ) {
+    for (const left = [...files, ...directories]; left.length > 0;) {
       const [name] = left.splice(below(this.#chance, left.length), 1)
       if (directories.includes(name)) this.syncDirectory(name)
       else this.open(name, 'write').sync()

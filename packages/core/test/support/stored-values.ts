@@ -18,7 +18,7 @@ export function storedValues(directory: string, topic: string): string[] {
     if (offsetFirst === end) continue
     const reader = new SegmentReader(fs, partition.directory)
     try {
-      for (let position = reader.locate(offsetFirst); position.offset < end; ) {
+      for (let position = reader.locate(offsetFirst); position.offset < end;) {
         const { bytes, bytesNeeded, next } = reader.fill(position, region, end, true)
         if (bytesNeeded !== undefined) region = Region.allocate(bytesNeeded)
         else if (bytes === 0) throw new Error(`${partition.directory} ends at ${position.offset}, and not at ${end}`)

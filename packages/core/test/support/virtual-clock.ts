@@ -127,7 +127,7 @@ export class VirtualClock implements Clock {
       isSettled = true
     }
     work.then(settle, settle)
-    for (await promisesSettle(); !isSettled; ) {
+    for (await promisesSettle(); !isSettled;) {
       if (this.nextMs === Number.POSITIVE_INFINITY) throw new Error('the work is pending, but no event is left')
       if (this.nextMs > endMs) throw new Error(`the work did not settle within ${limitMs} simulated ms`)
       const { action } = this.take()

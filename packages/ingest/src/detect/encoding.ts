@@ -102,7 +102,7 @@ async function lettersOf(source: InputSource): Promise<Letters | undefined> {
   const space = Buffer.allocUnsafe(SEARCHED_BYTES)
   const letters = new Letters()
   let keptBytes = 0
-  for (let searched = 0; searched < SEARCHED_BYTES_MAX && !letters.areEnough; ) {
+  for (let searched = 0; searched < SEARCHED_BYTES_MAX && !letters.areEnough;) {
     const bytesRead = await source.read(space.subarray(keptBytes))
     const bytes = space.subarray(0, keptBytes + bytesRead)
     if (!isAscii(bytes) && bytes.some(isBinary)) return undefined

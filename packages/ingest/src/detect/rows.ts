@@ -35,7 +35,7 @@ export function rowSpans(
 ): number[] {
   const boundaries = boundariesOfTable(table)
   const spans: number[] = []
-  for (let start = from; start < to && spans.length < rowsMax * 2; ) {
+  for (let start = from; start < to && spans.length < rowsMax * 2;) {
     let end = boundaries.next(bytes, start, to)
     if (end === -1) end = boundaries.giveUp() ?? to
     if (!isEmpty(bytes, start, end)) spans.push(start, end)

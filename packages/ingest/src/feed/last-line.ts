@@ -76,7 +76,7 @@ export async function wholeLinesBytes(file: File, layout: Layout, isResume: bool
 
 async function lastLineStart(handle: FileHandle, file: File, isOldMac: boolean): Promise<number> {
   const { sizeBytes, holeBytes = 0 } = file
-  for (let end = sizeBytes; end > holeBytes; ) {
+  for (let end = sizeBytes; end > holeBytes;) {
     // Blocks begin at even positions, as the code units of UTF-16 do.
     const start = Math.max(end - BLOCK_BYTES - (end % 2), holeBytes)
     const after = afterLastLine(await read(handle, start, end), encodingOf(file), isOldMac)

@@ -22,7 +22,7 @@ async function readBack(
   recordsRead: BigUint64Array,
   request: VerifyRequest,
 ): Promise<Answer<VerifyReply>> {
-  for (let from = request.from; ; ) {
+  for (let from = request.from; ;) {
     try {
       const result = await readFrom(topic, recordsRead, request, from)
       if (typeof result !== 'number') return { reply: result }

@@ -29,5 +29,4 @@ export type FromListener =
   | { type: 'authorize'; cell: Int32Array; principal: string; operation: KafkaOperation; resource: KafkaResource }
 
 export type ToListener =
-  | { type: 'close' }
-  | { type: 'authenticated'; id: number; principal: string | undefined; hasFailed: boolean }
+  { type: 'close' } | { type: 'authenticated'; id: number; principal: string | undefined; hasFailed: boolean }

@@ -82,7 +82,7 @@ const uniform: Assignor = (subscribers, partitionCounts) => {
     return false
   }
   // Each move lowers the sum of the squared sizes, so the loop terminates.
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = false
     const donors = [...assignments]
     while (donors.length > 0) {

@@ -89,7 +89,7 @@ class Fetch {
     const byTopic = topics.map((topic) => topic.partitions.map((asked) => new Progress(topic, asked)))
     const all = byTopic.flat()
     const deadlineMs = clock.nowMs() + maxWaitMs
-    for (let isLast = all.length === 0; ; ) {
+    for (let isLast = all.length === 0; ;) {
       for (const progress of all) await this.#advance(progress)
       const leftMs = deadlineMs - clock.nowMs()
       if (isLast || this.#isFinal || this.#bytes >= minBytes || leftMs <= 0 || this.#context.isClosed) break

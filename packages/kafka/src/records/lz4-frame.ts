@@ -34,7 +34,7 @@ export function decompressLz4(bytes: Uint8Array, end: number, limit: number): nu
     const flags = bytes[at + 4]
     if ((flags & (VERSION_MASK | HAS_DICTIONARY)) !== VERSION) return 'malformed'
     at += FRAME_HEADER_BYTES + (flags & HAS_CONTENT_SIZE ? 8 : 0)
-    for (const first = to; ; ) {
+    for (const first = to; ;) {
       if (end - at < 4) return 'malformed'
       const word = view.getInt32(at, true)
       at += 4
@@ -98,7 +98,7 @@ function decompressBlock(
 /** A match that overlaps its own output repeats a pattern. Each step doubles the length available to copy. */
 function repeat(bytes: Uint8Array, view: DataView, from: number, target: number, length: number): number {
   const end = target + length
-  for (let to = target; to < end; ) to = copy(bytes, view, from, to, Math.min(to - from, end - to))
+  for (let to = target; to < end;) to = copy(bytes, view, from, to, Math.min(to - from, end - to))
   return end
 }
 

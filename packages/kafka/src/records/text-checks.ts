@@ -87,7 +87,7 @@ function skipName(bytes: Uint8Array, from: number, end: number): number {
 }
 
 function skipString(bytes: Uint8Array, from: number, end: number): number {
-  for (let at = from + 1; at < end && at !== INVALID; ) {
+  for (let at = from + 1; at < end && at !== INVALID;) {
     const byte = bytes[at]
     if (byte === QUOTE) return at + 1
     if (byte < 0x20) return INVALID

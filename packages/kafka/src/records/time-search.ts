@@ -55,7 +55,7 @@ export class TimeSearch {
   async #scan(from: number, timestampMs: number): Promise<TimedRecord | undefined> {
     const start = Math.max(from, this.#first)
     let found: TimedRecord | undefined
-    for (let next = start; next < this.#end && found === undefined; ) {
+    for (let next = start; next < this.#end && found === undefined;) {
       await this.#pace.turn()
       next = await this.#partition.read(next, READ_BYTES, (stored) => {
         this.#pace.count(stored.to - stored.from)

@@ -73,7 +73,7 @@ function sourceOf(reader: SegmentReader, end: number): BatchSource {
   let region = Region.allocate(READ_CHUNK_BYTES)
   return {
     async read(offset, _bytesMax, use) {
-      for (let at = reader.locate(offset); ; ) {
+      for (let at = reader.locate(offset); ;) {
         const { bytes, bytesNeeded, next } = reader.fill(at, region, end, true)
         if (bytesNeeded !== undefined) region = Region.allocate(bytesNeeded)
         else if (next.offset > offset) return use({ region, from: 0, to: bytes, next: next.offset })

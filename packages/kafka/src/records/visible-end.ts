@@ -77,7 +77,7 @@ export async function searchBack(
   let found: number | undefined
   for (let to = end, step = 1; to > first && found === undefined; step = Math.min(2 * step, STEP_MAX)) {
     let from = Math.max(to - step, first)
-    for (let next = from; next < to; ) {
+    for (let next = from; next < to;) {
       await pace?.turn()
       next = await partition.read(next, step === 1 ? 1 : SEARCH_READ_BYTES, (stored) => {
         pace?.count(stored.to - stored.from)

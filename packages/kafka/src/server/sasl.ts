@@ -5,8 +5,7 @@ import type { AuthVerdict, ScramCredential, ScramHash, Security } from './securi
 
 /** One step of an exchange. It has `next` if another round follows, and `verdict` otherwise. `reply` is not sent on a refusal. */
 export type SaslStep =
-  | { reply: string; next: SaslExchange }
-  | { reply?: string; next?: undefined; verdict: AuthVerdict }
+  { reply: string; next: SaslExchange } | { reply?: string; next?: undefined; verdict: AuthVerdict }
 export type SaslExchange = (message: Buffer) => Promise<SaslStep>
 
 export interface SaslRandomness {

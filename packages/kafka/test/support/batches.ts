@@ -113,7 +113,7 @@ export function withChecksum(batch: Buffer): Buffer {
 /** Decodes the batches of a Fetch response into records. Throws if a batch is incomplete, compressed or inconsistent. */
 export function decodeBatches(bytes: Buffer | null): FetchedRecord[] {
   const batches: FetchedRecord[][] = []
-  for (let at = 0; bytes !== null && at < bytes.length; ) {
+  for (let at = 0; bytes !== null && at < bytes.length;) {
     const end = at + AT.leaderEpoch + bytes.readInt32BE(at + AT.length)
     batches.push(decodeBatch(bytes.subarray(at, end)))
     at = end

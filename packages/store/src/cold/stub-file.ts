@@ -59,7 +59,7 @@ export class StubFile implements OpenFile, OpenStub {
     const end = Math.min(position + length, position + length > this.#size ? this.size() : this.#size)
     const { head } = this.#stub
     if (end <= head.length) target.set(head.subarray(position, end), offset)
-    else for (let at = position; at < end; ) at += this.#readBlock(target.subarray(offset + at - position), at, end)
+    else for (let at = position; at < end;) at += this.#readBlock(target.subarray(offset + at - position), at, end)
     return Math.max(end - position, 0)
   }
 

@@ -61,7 +61,7 @@ export class ThreadBlockSource implements BlockSource {
     const answers = new BroadcastChannel(this.#replyTo)
     try {
       post(to, { ...request, replyTo: this.#replyTo, serial, bell: this.#bell })
-      for (const untilMs = performance.now() + WAIT_MS_MAX; performance.now() < untilMs; ) {
+      for (const untilMs = performance.now() + WAIT_MS_MAX; performance.now() < untilMs;) {
         const rung = Atomics.load(this.#bell, 0)
         const answer: Answer<Value> | undefined = receiveMessageOnPort(answers as unknown as MessagePort)?.message
         if (answer?.serial === serial) {

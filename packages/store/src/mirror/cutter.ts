@@ -354,6 +354,7 @@ export class Cutter {
       const probe = (): void => {
         if (!partition.isNewlyTrimmed(file)) void file.read(position, Buffer.allocUnsafe(length))
       }
+      // biome-ignore lint/nursery/noFloatingPromises: the mirror's own uploads read synchronously
       this.#guarded(partition, () => file.read(position, into), probe)
       if (position + into.length === file.bytes) files.unpin(file.source)
       this.#onRead(into.length)

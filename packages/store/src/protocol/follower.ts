@@ -119,7 +119,7 @@ export class StoreFollower {
 
   async #readCommits(): Promise<void> {
     // A follower that has caught up requests one commit at a time, so that a poll wastes at most one request.
-    for (let found = 0; ; ) {
+    for (let found = 0; ;) {
       const width = Math.max(1, Math.min(found >> 1, WINDOW_MAX))
       const first = this.#manifest.commit + 1
       const askedMs = this.clock.nowMs()
@@ -147,7 +147,7 @@ export class StoreFollower {
 
   /** Loads the newest checkpoint if it is ahead of the manifest, and returns whether it was. */
   async #loadNewer(): Promise<boolean> {
-    for (let tried = 0, missing = ''; ; ) {
+    for (let tried = 0, missing = ''; ;) {
       const listedMs = this.clock.nowMs()
       const newest = await this.bucket.newest('checkpoints/')
       const isAhead = newest > this.#manifest.commit

@@ -53,7 +53,7 @@ export class LostObjects {
     const extents = extentsOf(file)
     const unseen = new Map(extents.filter(isData).map(({ key, length }) => [key, length]))
     const prefix = dataKey(file, 0, 0).slice(0, -'0.0'.length)
-    for (let from: string | undefined; unseen.size > 0; ) {
+    for (let from: string | undefined; unseen.size > 0;) {
       const { objects, next } = await this.#session.persist(() => store.list(prefix, { from, signal }))
       for (const { key, bytes } of objects) if (unseen.get(key) === bytes) unseen.delete(key)
       if (next === undefined) break

@@ -101,7 +101,7 @@ export function* slices(parts: readonly Uint8Array[], bytesMax: number): Generat
 
 /** Node combines the writes of one turn into one system call, so many small parts cost no more than a single large one. */
 function send(request: ClientRequest, rest: Iterator<Uint8Array, undefined>, onSent: (bytes: number) => void): void {
-  for (let bytes = 0; !request.destroyed; ) {
+  for (let bytes = 0; !request.destroyed;) {
     const { value: slice } = rest.next()
     if (slice === undefined) return void request.end()
     bytes += slice.length

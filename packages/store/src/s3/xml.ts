@@ -8,7 +8,7 @@ const CODE_POINT_MAX = 0x10_ffff
 /** The content of each element of that name, still escaped. Takes linear time on any input. */
 function* elements(xml: string, name: string): Generator<string, undefined> {
   const [open, close] = [`<${name}>`, `</${name}>`]
-  for (let start = xml.indexOf(open); start !== -1; ) {
+  for (let start = xml.indexOf(open); start !== -1;) {
     const end = xml.indexOf(close, start)
     if (end === -1) return
     yield xml.slice(start + open.length, end)

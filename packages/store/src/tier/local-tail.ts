@@ -152,7 +152,7 @@ function* piecesOf(fs: FileSystem, directory: string, from: number, end: number,
   const reader = new SegmentReader(fs, directory)
   let window = given
   try {
-    for (let position = reader.locate(from); position.offset < end; ) {
+    for (let position = reader.locate(from); position.offset < end;) {
       const fill = reader.fill(position, window, end, true)
       if (fill.gap !== undefined) {
         const message = `${directory} lacks offsets ${fill.gap.from} to ${fill.gap.to - 1}, which a repair has skipped, so its uploads wait; start a node that has another replica, or else discard all records up to that point, also in the store, with '${trimCommand(directory, fill.gap.to)}'`

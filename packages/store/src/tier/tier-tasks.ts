@@ -113,7 +113,7 @@ export class TierTasks {
 
   /** Ignores the leftovers of an interrupted `walrus store check`. */
   async #anyKey(): Promise<string | undefined> {
-    for (let from: string | undefined; ; ) {
+    for (let from: string | undefined; ;) {
       const { objects, next } = await this.#options.store.list('', { from, keysMax: 100 })
       const found = objects.find(({ key }) => !key.startsWith(CHECKS_PREFIX))
       if (found !== undefined || next === undefined) return found?.key

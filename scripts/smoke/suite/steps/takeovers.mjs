@@ -17,7 +17,7 @@ for (const name of ['a', 'b', 'c']) {
 }
 
 let alive = [...openers.values()]
-for (let [owner] = alive; alive.length > 1; ) {
+for (let [owner] = alive; alive.length > 1;) {
   await owner.kill()
   alive = alive.filter((opener) => opener !== owner)
   owner = await until('another process is the owner', () => alive.find(({ output }) => output.includes('owner')))

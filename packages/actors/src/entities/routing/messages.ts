@@ -31,9 +31,7 @@ import type { SourcePosition } from '../storage/source-offsets.js'
 
 /** The deduplication key of a message: its id, or the source and position of a subscription's record. */
 export type DeduplicationKey =
-  | string
-  | [source: string, offset: number, epoch?: number, timeMs?: number, latestMs?: number]
-  | undefined
+  string | [source: string, offset: number, epoch?: number, timeMs?: number, latestMs?: number] | undefined
 
 /** The outcomes of some messages of a batch, as a flat list of pairs. Each pair is either `index, answer` or `~index, error`. */
 export type MessageOutcomes = unknown[]
@@ -161,7 +159,7 @@ export function messagesOf(envelope: Envelope): EntityMessage[] | undefined {
   if (envelope.method !== BATCH_METHOD) return undefined
   const messages: EntityMessage[] = []
   let method: unknown
-  for (let at = 0; at < batch.length; ) {
+  for (let at = 0; at < batch.length;) {
     const key = batch[at]
     const signed = batch[at + 4]
     method = batch[at + 1] ?? method

@@ -54,7 +54,7 @@ export class PartitionRoutes {
   async drain(withinMs: number): Promise<void> {
     const countOpen = (): number => this.#routes.reduce((sum, { open }) => sum + open, 0)
     const idle = Promise.all(this.#routes.map((route) => route.whenIdle()))
-    for (let before = Number.POSITIVE_INFINITY; !this.hasEnded && countOpen() + DRAIN_PROGRESS <= before; ) {
+    for (let before = Number.POSITIVE_INFINITY; !this.hasEnded && countOpen() + DRAIN_PROGRESS <= before;) {
       before = countOpen()
       const isIdle = await new Promise<boolean>((resolve) => {
         const alarm = this.kernel.setAlarm(withinMs, () => resolve(false))

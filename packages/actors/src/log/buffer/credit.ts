@@ -39,7 +39,7 @@ export class Credit {
 
   charge(bytes: number): void {
     const { words } = this.#memory
-    for (let seen = words[this.#at]; seen !== 0; ) {
+    for (let seen = words[this.#at]; seen !== 0;) {
       const before = Atomics.compareExchange(words, this.#at, seen, wordOf(seen - bytes))
       if (before === seen) return
       seen = before

@@ -194,13 +194,7 @@ export interface StorePutAside {
 
 /** Events of a log's object store. */
 export type StoreEvent =
-  | StoreFailed
-  | StoreRecovered
-  | StoreFenced
-  | StoreIncomplete
-  | StoreProgress
-  | StorePutAside
-  | StoreTakeover
+  StoreFailed | StoreRecovered | StoreFenced | StoreIncomplete | StoreProgress | StorePutAside | StoreTakeover
 
 /** Another process, or this one, has taken over the files of a shared log. */
 export interface OwnerChangedEvent {

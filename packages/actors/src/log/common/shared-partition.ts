@@ -235,7 +235,7 @@ export class SharedPartition {
   raiseFirstOffset(offset: number): boolean {
     const { wide } = this.#memory
     const at = (this.#at + PARTITION_FIRST_OFFSET_AT) >>> 1
-    for (let seen = Atomics.load(wide, at); seen < BigInt(offset); ) {
+    for (let seen = Atomics.load(wide, at); seen < BigInt(offset);) {
       const before = Atomics.compareExchange(wide, at, seen, BigInt(offset))
       if (before === seen) return true
       seen = before

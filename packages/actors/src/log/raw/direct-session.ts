@@ -53,7 +53,7 @@ export class DirectSession {
 
   /** Throws if the frame is malformed. */
   receive(frame: Uint8Array): void {
-    for (const items = new frames.FrameItems(frame); items.next(); ) {
+    for (const items = new frames.FrameItems(frame); items.next();) {
       const { kind, flag, id } = items
       if (kind === frames.PING) this.#reply(frames.PONG, 0, 0)
       else if (kind > frames.PING) throw new RangeError(`${kind} is not a request`)

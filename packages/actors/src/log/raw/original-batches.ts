@@ -62,7 +62,7 @@ export class OriginalBatches {
   }
 
   async #extend(search: Search, producerId: number, from: number): Promise<void> {
-    for (let offset = from; offset < search.from; ) {
+    for (let offset = from; offset < search.from;) {
       offset = await this.#partition.read(offset, READ_CHUNK_BYTES, ({ region, from: start, to, next }) => {
         for (let at = start; at < to; at += batchLength(region, at)) {
           if (batchProducerId(region, at) !== producerId) continue

@@ -30,10 +30,10 @@ async function* slicesOf(
   const { slot, partition, directory } = place
   const source = new ClusterSource(client, slot)
   try {
-    for (let offset = first; offset < next; ) {
+    for (let offset = first; offset < next;) {
       const from = { baseOffset: 0, position: 0, offset }
       const pieces: Uint8Array[] = []
-      for (let bytes = 0; bytes < SLICE_BYTES && offset < next; ) {
+      for (let bytes = 0; bytes < SLICE_BYTES && offset < next;) {
         const window = await source.fill({ offset }, Math.max(next, highWatermark(client, place)))
         pieces.push(window.region.u8.slice(0, window.bytes))
         bytes += window.bytes

@@ -108,7 +108,7 @@ class FileLookup implements RecordLookup {
   #search(offset: number, near: ReadPosition | undefined): FoundRecord | undefined {
     const { durable } = this.#shared
     if (offset >= durable.offset) return undefined
-    for (let from = near ?? this.#readerOf(-1).locate(offset); ; ) {
+    for (let from = near ?? this.#readerOf(-1).locate(offset); ;) {
       const filled = this.#fill(from, durable.offset, durable)
       this.#learn(filled)
       if (filled.next.offset > offset) return this.#find(filled.bytes, offset)
@@ -138,7 +138,7 @@ class FileLookup implements RecordLookup {
     const { region } = this.#window!
     const { baseOffset, generation } = next
     const learned: Stretch[] = []
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const from = at
       do at += batchLength(region, at)
       while (at < bytes && at - from + batchLength(region, at) <= STRETCH_BYTES)
@@ -239,7 +239,7 @@ function batchWith(
   place: PartitionPlace,
   codec: ValueCodec,
 ): Batch | undefined {
-  for (let at = 0; at < bytes; ) {
+  for (let at = 0; at < bytes;) {
     const end = at + batchLength(region, at)
     if (offset < batchBaseOffset(region, at) + batchRecordCount(region, at))
       return new Batch(region, at, end, place.partition, codec, offset)

@@ -10,7 +10,7 @@ export async function* readRetained<Value>(
   from: number,
   read: (from: number) => AsyncIterable<Batch<Value> | Gap>,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
-  for (let start = from; ; ) {
+  for (let start = from; ;) {
     try {
       return yield* read(start)
     } catch (error) {

@@ -94,9 +94,7 @@ export type ScanMap<Value = unknown, Part = unknown> = (
 ) => Part | Promise<Part>
 
 export type ScanReply =
-  | { ok: true; part: unknown }
-  | { ok: true; slices: ScanSlice[] }
-  | { ok: false; isUsers: boolean; error: EncodedError }
+  { ok: true; part: unknown } | { ok: true; slices: ScanSlice[] } | { ok: false; isUsers: boolean; error: EncodedError }
 
 /** Splits a partition into slices at batch boundaries. Unsealed segments are not split. */
 export async function scanPlan(request: ScanPlanRequest): Promise<ScanReply> {
@@ -234,7 +232,7 @@ class SliceSource {
     let region = spareWindow ?? Region.allocateHashed(READ_CHUNK_BYTES)
     spareWindow = undefined
     this.window = region
-    for (let position = from; position.offset < offsetTo; ) {
+    for (let position = from; position.offset < offsetTo;) {
       const filled = this.#fill(position, region)
       if (filled.bytesNeeded !== undefined) region = Region.allocateHashed(filled.bytesNeeded)
       position = filled.next

@@ -49,7 +49,7 @@ export function digestOf({ key, headers, value }: Omit<ScheduledRecord, 'partiti
 /** Yields the producer's records from offset `from` to about `end`, one read at a time. Skips trimmed and corrupt records. */
 async function* scan({ writer, partition }: OpenWriter, from: number, end: number): AsyncGenerator<AppendedRecord[]> {
   const producerId = producerIdOf(producerNameOf(partition))
-  for (let offset = from, skip = 1; offset < end; ) {
+  for (let offset = from, skip = 1; offset < end;) {
     const read = await writer.read(offset).catch((error) => {
       if (!isDamage(error)) throw error
     })
@@ -255,7 +255,7 @@ export class CandidateItems {
   #lastMovable(digest: string, timestampMs: number): CandidateItem | undefined {
     const items = this.#movable.get(digest) ?? []
     let end = 0
-    for (let high = items.length; end < high; ) {
+    for (let high = items.length; end < high;) {
       const middle = (end + high) >>> 1
       if (items[middle].dueMs <= timestampMs) end = middle + 1
       else high = middle

@@ -166,7 +166,7 @@ export class ScheduleStore {
       }
       state.logBytes += storedBytes(value)
     }
-    for (let from = checkpoint ?? this.#log.first; ; ) {
+    for (let from = checkpoint ?? this.#log.first; ;) {
       const gap = await this.#scanToGap(from, this.#next, visit)
       if (gap === undefined) return lost
       if (isRestoring) return undefined
@@ -262,7 +262,7 @@ export class ScheduleStore {
 
   /** Visits the values around the gaps. */
   async #scan(from: number, end: number, visit: (value: Uint8Array, offset: number) => void): Promise<void> {
-    for (let next = from; next < end; ) next = (await this.#scanToGap(next, end, visit))?.[1] ?? end
+    for (let next = from; next < end;) next = (await this.#scanToGap(next, end, visit))?.[1] ?? end
   }
 
   /** Stops at the first gap, and resolves to it. Trimmed records that are unreadable count as a gap. */
@@ -272,7 +272,7 @@ export class ScheduleStore {
     visit: (value: Uint8Array, offset: number) => void,
   ): Promise<LostRange | undefined> {
     const { first } = this.#log
-    for (let next = from; next < end; ) {
+    for (let next = from; next < end;) {
       try {
         next = visitValues(SCHEDULE_TOPIC, await this.#log.read(next, STEP_BYTES, true), next, end, visit)
       } catch (error) {

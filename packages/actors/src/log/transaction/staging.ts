@@ -140,7 +140,7 @@ export class Staging {
   async recover(isNeeded: (header: StagingHeader) => boolean): Promise<{ items: StagingItem[]; lost: LostRange[] }> {
     const lost: LostRange[] = []
     const found = new Map<string, StagingItem>()
-    for (let from = this.#log.first; from < this.#next; ) {
+    for (let from = this.#log.first; from < this.#next;) {
       const batches = await this.#log.read(from, READ_CHUNK_BYTES).catch((error) => {
         const range = lostRangeOf(error)
         if (range === undefined) throw error

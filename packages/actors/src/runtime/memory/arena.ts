@@ -58,7 +58,7 @@ export class Arena {
     const words = Math.floor(this.#chunks / WORD_BITS)
     for (let word = 0; word < words; word++) {
       let bits = Atomics.load(this.#words, this.#bitsAt + word)
-      for (let bit = 0; bits !== -1 && bit + count <= WORD_BITS; ) {
+      for (let bit = 0; bits !== -1 && bit + count <= WORD_BITS;) {
         const run = mask(bit, count)
         if ((bits & run) !== 0) {
           bit++
@@ -74,7 +74,7 @@ export class Arena {
 
   #takeWords(count: number): number {
     const words = Math.floor(this.#chunks / WORD_BITS)
-    for (let first = 0; first + count <= words; ) {
+    for (let first = 0; first + count <= words;) {
       let taken = 0
       while (taken < count && Atomics.compareExchange(this.#words, this.#bitsAt + first + taken, 0, -1) === 0) taken++
       if (taken === count) return first * WORD_BITS

@@ -16,7 +16,7 @@ export function recordLatency(words: Int32Array, at: number, ms: number, count: 
 }
 
 function halve(words: Int32Array, at: number): void {
-  for (let word = at; word < at + LATENCY_WORDS; ) {
+  for (let word = at; word < at + LATENCY_WORDS;) {
     const count = Atomics.load(words, word)
     if (Atomics.compareExchange(words, word, count, count >>> 1) === count) word++
   }

@@ -10,8 +10,7 @@ export interface Warning {
 }
 
 type WarningMessage =
-  | { kind: 'walrus-warning'; warning: Warning }
-  | { kind: 'walrus-warning-at-failure'; warning?: Warning | undefined }
+  { kind: 'walrus-warning'; warning: Warning } | { kind: 'walrus-warning-at-failure'; warning?: Warning | undefined }
 
 let isRelayed = false
 

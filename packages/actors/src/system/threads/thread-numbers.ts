@@ -27,7 +27,7 @@ export function claimThreadNumber(memory: ActorMemory): number {
 /** Begins a new incarnation of a thread number. The incarnation must be stored before the state; see `LaneTransport`. */
 export function enter(memory: ActorMemory, thread: number): void {
   const { words } = memory
-  for (let seen = Atomics.load(words, HEADER_THREADS_AT); seen <= thread; ) {
+  for (let seen = Atomics.load(words, HEADER_THREADS_AT); seen <= thread;) {
     const found = Atomics.compareExchange(words, HEADER_THREADS_AT, seen, thread + 1)
     seen = found === seen ? thread + 1 : found
   }

@@ -428,7 +428,7 @@ export class ReminderStory {
   async #runFor(ms: number, stepMs: number): Promise<void> {
     for (let leftMs = ms; leftMs > 0; leftMs -= stepMs) {
       await this.#passTime(stepMs)
-      for (let steps = 1; steps > 0; await this.#passTime(0)) for (steps = 0; steps < 50 && this.#log.step(); ) steps++
+      for (let steps = 1; steps > 0; await this.#passTime(0)) for (steps = 0; steps < 50 && this.#log.step();) steps++
     }
   }
 

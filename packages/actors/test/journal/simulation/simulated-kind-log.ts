@@ -333,7 +333,7 @@ export class SimulatedEntityLog {
     stored.reads.add(read)
     try {
       const end = signal === undefined ? await this.#call(link, () => stored.next) : Number.POSITIVE_INFINITY
-      for (let next = from; ; ) {
+      for (let next = from; ;) {
         const records = await this.#call(link, () => {
           stored.hasOvertakenFollower ||= signal !== undefined && next < stored.first
           if (next < stored.first) throw new WalrusError('OFFSET_OUT_OF_RANGE', `${next} is trimmed`)

@@ -64,7 +64,7 @@ function pack(batches: readonly TargetedRecords[]): PackedBatches {
 function unpack({ topics, packed: { buffer, byteOffset, length } }: PackedBatches): TargetedRecords[] {
   const packed = Buffer.from(buffer, byteOffset, length)
   const batches: TargetedRecords[] = []
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     if (at + AT.records > length || batches.length === BATCHES_MAX) throw malformed()
     const target = topics[packed.readUInt32LE(at + AT.topic)]
     const end = at + AT.records + packed.readUInt32LE(at + AT.length)

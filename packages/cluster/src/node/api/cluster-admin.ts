@@ -154,7 +154,7 @@ export class ClusterAdminApi {
 
   async #keepLeaderEpochs(node: number): Promise<void> {
     const { metadata, starts } = this.#options
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const set = starts.removal(node)
       const expected = set.map(([key]): [string, number] => [key, metadata.registers.versionOf(key)])
       isDone = set.length === 0 || (await metadata.change({ expected, set }))
@@ -199,7 +199,7 @@ export class ClusterAdminApi {
       }
       return !isShort(copies, lacking)
     }
-    for (const beganMs = machine.nowMs(); ; ) {
+    for (const beganMs = machine.nowMs(); ;) {
       const checked = assignmentOf(catalog)
       const leases = [...catalog.chains].map(([partition, chain]) => [partition, chain.at(-1)!] as const)
       const kept = leases.filter(([, { copies }]) => copies.includes(node))
@@ -219,7 +219,7 @@ export class ClusterAdminApi {
   async #change(node: number, change: (entry: NodeEntry) => NodeEntry | null): Promise<void> {
     const { metadata, catalog } = this.#options
     const key = nodeKey(node)
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const entry = catalog.nodes.get(node)
       if (entry === undefined) return
       const expected: [string, number][] = [[key, metadata.registers.versionOf(key)]]

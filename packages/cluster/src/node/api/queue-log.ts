@@ -122,7 +122,7 @@ export class ReplicatedQueueLog implements QueueLog {
   /** At most one call waits at the replica, however often the service watches. */
   async #follow(): Promise<void> {
     this.#isFollowing = true
-    for (let end: QueueEnd = { next: -1, roomBytes: this.reserve.roomBytes }; this.#watch !== undefined; ) {
+    for (let end: QueueEnd = { next: -1, roomBytes: this.reserve.roomBytes }; this.#watch !== undefined;) {
       const { offset, wake } = this.#watch
       const isFull = this.reserve.roomBytes !== undefined
       const isFullNow = end.roomBytes !== undefined

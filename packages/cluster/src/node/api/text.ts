@@ -135,7 +135,7 @@ export class TextApi implements TextHandler, Part {
       const message = `the entries of segment ${number} of ${topic} are trimmed; STATE lists the remaining segments`
       throw new WalrusError('OFFSET_OUT_OF_RANGE', message)
     }
-    for (let at = lease.first + offset; ; ) {
+    for (let at = lease.first + offset; ;) {
       try {
         if (at >= (await this.#options.reads.endOf(partition, at + 1))) return undefined
         const read = await this.#options.reads.read(partition, at)

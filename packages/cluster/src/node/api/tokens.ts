@@ -106,7 +106,7 @@ export class TokenApi {
     const { metadata, majority } = this.#options
     const { registers } = metadata
     const key = tokenKey(name)
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await metadata.refresh(majority.signal)
       const entry = registers.get(key)?.value as TokenEntry | undefined
       const next = change(entry)

@@ -120,7 +120,7 @@ export class LedPartition implements BackendPartition {
 
   async #load(): Promise<void> {
     const { machine } = this.#node
-    for (const untilMs = machine.nowMs() + OPEN_MS; this.#lease !== undefined && machine.nowMs() < untilMs; ) {
+    for (const untilMs = machine.nowMs() + OPEN_MS; this.#lease !== undefined && machine.nowMs() < untilMs;) {
       const ends = await this.#ask(null)
       if (ends !== undefined && ends.lease === this.#lease?.number) return
       await pause(machine, RETRY_MS)

@@ -51,7 +51,7 @@ export class DiskStamp implements Part {
     const { node, generation } = this.#options.membership.identity
     const key = nodeKey(node)
     const stamp = this.raiseOnDisk()
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const entry = this.#options.catalog.nodes.get(node)
       if (entry?.generation !== generation) return
       const raised = stamp !== undefined && { stamp: Math.max(stamp, entry.stamp ?? 0) }

@@ -237,7 +237,7 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   const raised = stamp.raiseOnDisk()
   if (raised !== undefined) entry.stamp = raised
   entry.start = membership.hello().start!
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     await metadata.refresh()
     if (membership.mismatch !== undefined) throw membership.mismatch
     // Two nodes may have joined with the same id at the same time.

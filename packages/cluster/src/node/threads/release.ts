@@ -22,7 +22,7 @@ export async function releaseReplica(machine: Machine, replica: LocalReplica): P
   if (partition.failure !== undefined) return undefined
   await sealLargeSegment(machine, replica)
   replica.setPaused(true)
-  for (const endMs = machine.nowMs() + PAUSE_MS_MAX; !replica.isOver() && machine.nowMs() < endMs; ) {
+  for (const endMs = machine.nowMs() + PAUSE_MS_MAX; !replica.isOver() && machine.nowMs() < endMs;) {
     if (isAtRest(partition)) {
       replica.freeze()
       return releasedOf(partition)

@@ -286,7 +286,7 @@ function* raftWrites({ fs }: Machine, directory: string): Generator<RaftWrite> {
   const readable = findReadable({ fs, directory, partition: 0, watermark: undefined, isLive: false, skip: false })
   const reader = new ReplicaReader(fs, directory)
   try {
-    for (let offset = readable.offsetFirst; offset < readable.offset; ) {
+    for (let offset = readable.offsetFirst; offset < readable.offset;) {
       const batches = reader.read(offset, readable.offset, PIECE_BYTES, readable)!
       for (const value of valuesOf({ ...batches, bytes: batches.bytes.slice() }).values)
         yield packr.unpack(value!) as RaftWrite

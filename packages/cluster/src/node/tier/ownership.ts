@@ -251,7 +251,7 @@ export class TierOwnership {
     if (this.mayWrite && (await this.#check('uploads')) !== undefined) return repair()
     const token = machine.randomBytes(16).toString('hex')
     let number = 0
-    for (let isClaimed = false; ; ) {
+    for (let isClaimed = false; ;) {
       const highest = (await binding.use('uploads', (tasks) => tasks.owners())).at(-1) ?? 0
       // A successful claim is not enough: the owner may be at a higher number already, and have deleted its old claim for this number.
       if (isClaimed && highest === number) break

@@ -47,7 +47,7 @@ async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) =>
   const lost: Loss[] = []
   const work = async (): Promise<void> => {
     for (const partition of queue) {
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const found = await audit(parts, partition)
         if (found === undefined) break
         const { change, loss } = found

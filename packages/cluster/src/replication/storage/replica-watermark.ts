@@ -129,7 +129,7 @@ export class WatermarkFile {
     if (changed.length > 1) changed.sort((one, other) => one - other)
     try {
       this.#open ??= this.#fs.open(this.#path, 'write')
-      for (let index = 0; index < changed.length; ) {
+      for (let index = 0; index < changed.length;) {
         const from = changed[index]
         let to = changed[index++] + WATERMARK_BYTES
         while (index < changed.length && this.#canBridge(to, changed[index])) to = changed[index++] + WATERMARK_BYTES

@@ -140,7 +140,7 @@ export function requireOneOrder({ records }: Books): void {
       if (id !== record.id) earlier.get(record.id)!.add(id)
       else if (index > record.index) throw broken(4, `${placeOf(record)} follows a later record of ${id}`)
     }
-  for (let size = -1; size !== earlier.size; ) {
+  for (let size = -1; size !== earlier.size;) {
     size = earlier.size
     for (const [id, ids] of earlier) if (![...ids].some((other) => earlier.has(other))) earlier.delete(id)
   }
@@ -153,7 +153,7 @@ async function* batchesOf(
   partition: PartitionKey,
 ): AsyncGenerator<Batches> {
   const { first, next } = await destination.ends(partition)
-  for (let from = first; from < next; ) {
+  for (let from = first; from < next;) {
     const batches = await destination.askLeader(partition, (leader, key) => leader.read(key, from))
     if (batches === null) throw new WalrusError('ASK_TIMEOUT', 'the leader has changed')
     yield batches

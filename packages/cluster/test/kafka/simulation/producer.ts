@@ -110,7 +110,7 @@ export class KafkaProducer {
 
   /** Sends requests until a limit is reached. Each request carries at most one batch per partition. */
   #drain(): void {
-    for (let isMore = true; isMore; ) {
+    for (let isMore = true; isMore;) {
       const requests = new Map<number, [partition: number, Batch][]>()
       this.#queues.forEach((queue, partition) => {
         this.#settle(queue)

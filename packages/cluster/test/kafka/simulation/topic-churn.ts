@@ -124,7 +124,7 @@ export class TopicChurn {
       return (await this.#brokers.call(leader, 'Fetch', { maxWaitMs: 500, minBytes: 1, topics }))?.responses[0]
         .partitions[0]
     }
-    for (let found: string | undefined; found !== value; ) {
+    for (let found: string | undefined; found !== value;) {
       const { records } = await this.#repeat('Fetch', send)
       found = decodeBatches(records)
         .find((record) => record.offset === offset)

@@ -126,7 +126,7 @@ export class Backlog {
   async append(walrus: Walrus, count: number): Promise<void> {
     const orders = await walrus.topic<string>('orders')
     const producers = Array.from({ length: PARTITIONS }, (_, partition) => orders.producer({ partition }))
-    for (const end = this.offsets.length + count; this.offsets.length < end; ) {
+    for (const end = this.offsets.length + count; this.offsets.length < end;) {
       const batches = producers.map((producer, partition) => {
         const first = this.offsets.length + partition * BATCH_RECORDS
         const values = Array.from({ length: BATCH_RECORDS }, (_, index) => textOf(first + index))

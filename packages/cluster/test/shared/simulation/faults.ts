@@ -250,7 +250,7 @@ async function successorInRecovery({ scene, supervisor, owner }: Target): Promis
 /** Rule: the healthy processes can append again while the fault lasts. Appends to `recent` need new files. */
 async function requireProgress({ scene }: Target, healthy: Application[], limitMs = MAKE_WAY_MS): Promise<void> {
   const untilMs = scene.nowMs + limitMs
-  for (let steps = 0; steps < 4; ) {
+  for (let steps = 0; steps < 4;) {
     const startMs = scene.nowMs
     assert(startMs < untilMs, 'the healthy processes cannot append while the fault lasts')
     for (const application of healthy) application.wake(['recent'])

@@ -373,7 +373,7 @@ function offsetOf(recent: readonly number[], sequenceFirst: number, recordCount:
   if (at < 0) return DUPLICATE
   const offset = recent[at + 2] + sequenceFirst - recent[at]
   let isContiguous = true
-  for (let covered = recent[at] + recent[at + 1] - sequenceFirst; covered < recordCount; ) {
+  for (let covered = recent[at] + recent[at + 1] - sequenceFirst; covered < recordCount;) {
     const next = at + RECENT_NUMBERS
     if (recent[next + 2] !== recent[at + 2] + recent[at + 1]) isContiguous = false
     at = next

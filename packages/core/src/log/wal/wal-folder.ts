@@ -95,7 +95,7 @@ function readOnce(fs: FileSystem, namespace: string, writer: number, ticket: num
  * complete by then, and only damage that a second read finds at the same position is real.
  */
 function readEntries(fs: FileSystem, file: string, id: number): { entries: WalEntry[]; position: number | undefined } {
-  for (let suspected: number | undefined; ; ) {
+  for (let suspected: number | undefined; ;) {
     const entries: WalEntry[] = []
     const position = decodeWalFile(readFile(fs, file), id, file, (entry) => entries.push(entry))
     if (position === undefined || position <= (suspected ?? -1)) return { entries, position }

@@ -82,7 +82,7 @@ export async function* readSpans(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<LogRecord<unknown>[], void, undefined> {
   const read = (from: number) => readTopic(client, place, access, { partition, from, follow: false, signal })
-  for (let span = 0; span < spans.length; ) {
+  for (let span = 0; span < spans.length;) {
     const from = Math.max(spans[span], readFirstOffset(client.memory, place.partitions[partition].slot))
     let isAtEnd = true
     for await (const batch of readRetained(from, read)) {

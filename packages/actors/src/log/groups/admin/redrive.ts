@@ -56,7 +56,7 @@ export class LetterRun {
     if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
     try {
       let left = ranges
-      for (let waitedMs = 0; left.length > 0 && !this.#isFull; ) {
+      for (let waitedMs = 0; left.length > 0 && !this.#isFull;) {
         const before = left.length
         left = await this.#runGranted(left)
         if (left.length < before) continue

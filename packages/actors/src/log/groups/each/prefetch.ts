@@ -34,7 +34,7 @@ export class Prefetcher {
   ): Promise<void> {
     // Handlers keep running during a `fill`, and ask for more records. Limit the number of fills, so that the consumer can still rebalance.
     let fills = partitions.length
-    for (let idle = 0; idle < partitions.length && this.deliveries.wantsMore; ) {
+    for (let idle = 0; idle < partitions.length && this.deliveries.wantsMore;) {
       this.#turn = (this.#turn + 1) % partitions.length
       const partition = partitions[this.#turn]
       idle = this.canOffer(partition) ? 0 : idle + 1

@@ -225,7 +225,7 @@ export class JobLookup {
   async #readLocated(parts: Parts, wanted: readonly Wanted[]): Promise<void> {
     if (this.#log.readRanges === undefined) return
     const located = inLogOrder(parts.locations, wanted)
-    for (let first = 0; first < located.length; ) {
+    for (let first = 0; first < located.length;) {
       const { ranges, starts, bytes } = rangesOf(parts.locations, located, first)
       await this.#log.readRanges(ranges, bytes, (region) => {
         const record = new Scanned()

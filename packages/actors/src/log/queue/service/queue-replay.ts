@@ -230,7 +230,7 @@ async function findHead(
     const visit = (record: Scanned): void => {
       if (record.isEntry) head = record.entry(false)
     }
-    for (let next = Math.max(end - span, first); next < end; )
+    for (let next = Math.max(end - span, first); next < end;)
       next = await records.scan(next, end, span > 64 ? SCAN_BYTES : LOOKUP_BYTES, { visit, onDamage })
     if (head !== undefined) return head
   }
