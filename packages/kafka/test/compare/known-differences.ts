@@ -17,6 +17,10 @@ export const KNOWN_DIFFERENCES: Record<string, [pattern: RegExp, reason: string]
     [/^defaults.(retention.ms|segment.ms|segment.bytes) /, 'our defaults apply'],
     [/^defaults.flush.(ms|messages) .* \| [01]$/, 'records are synced before they are acknowledged'],
     [/^defaults.message.timestamp.after.max.ms /, 'future timestamps are accepted'],
+    [
+      /^defaults.(errors.deadletterqueue.group.enable|remote.copy.lag.(ms|bytes)|max.decompressed.message.bytes) .* \| absent$/,
+      'the listener does not have these settings of Kafka 4.4',
+    ],
     [/^defaults.walrus.\w+ = absent/, 'Walrus-specific settings'],
   ],
   'batches that are refused': [

@@ -21,6 +21,7 @@ interface SchemaField {
 }
 
 interface Schema {
+  name: string
   apiKey: number
   validVersions: string
   flexibleVersions: string
@@ -45,7 +46,11 @@ function covers(range: string | undefined, version: number): boolean {
   return version >= min && version <= max
 }
 
-const camelCase = (name: string): string => name[0].toLowerCase() + name.slice(1)
+/** Our names for fields that Kafka has renamed. Names are not on the wire. */
+const RENAMED: Record<string, string> = { 'TxnOffsetCommitRequest.GenerationIdOrMemberEpoch': 'generationId' }
+
+const nameOf = (schema: Schema, { name }: SchemaField): string =>
+  RENAMED[`${schema.name}.${name}`] ?? name[0].toLowerCase() + name.slice(1)
 const isScalar = (type: string): boolean => /^(bool|int\d+)$/.test(type)
 
 function ours(layout: MessageLayout): object[] {
@@ -63,14 +68,14 @@ function ours(layout: MessageLayout): object[] {
 
 /** Describes the fields according to Kafka's schema, leaving out the tagged fields that `layout` lacks. */
 function theirs(schema: Schema, fields: SchemaField[], version: number, layout: MessageLayout | undefined): object[] {
-  const ourField = (field: SchemaField) => layout?.fields.find(({ name }) => name === camelCase(field.name))
+  const ourField = (field: SchemaField) => layout?.fields.find(({ name }) => name === nameOf(schema, field))
   return fields
     .filter((field) => covers(field.versions, version) && (field.tag === undefined || ourField(field) !== undefined))
     .map((field) => {
       const inner =
         field.fields ?? schema.commonStructs?.find(({ name }) => name === field.type.replace('[]', ''))?.fields
       return {
-        name: camelCase(field.name),
+        name: nameOf(schema, field),
         type: inner === undefined ? field.type : field.type.replace(/\w+/, 'struct'),
         isNullable: covers(field.nullableVersions, version),
         default: isScalar(field.type) ? Number(`${field.default ?? 0}`.replace('true', '1').replace('false', '0')) : 0,

@@ -5,7 +5,7 @@
   <artifactId>kafka-clients</artifactId>
   <version>0</version>
   <properties>
-    <kafka.version>4.3.1</kafka.version>
+    <kafka.version>4.4.0</kafka.version>
   </properties>
   <dependencies>
     <dependency>
