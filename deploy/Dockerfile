@@ -1,11 +1,11 @@
 # From the repository's root: docker build -f deploy/Dockerfile -t walrus .
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /source
 COPY . .
 RUN npm pack --pack-destination /tmp
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 WORKDIR /app
 COPY --from=build /tmp/walrus-log-*.tgz /tmp/
 RUN npm install --omit=dev /tmp/walrus-log-*.tgz \

@@ -48,7 +48,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - run: npm run smoke
       - run: npm start
@@ -56,7 +56,7 @@ jobs:
 
   smoke-alpine:
     runs-on: ubuntu-24.04
-    container: node:24-alpine
+    container: node:26-alpine
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5

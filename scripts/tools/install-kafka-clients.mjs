@@ -11,7 +11,7 @@ const clients = {
   'franz-go': () => franzGo([]),
 }
 const { values } = readOptions(
-  "Installs Kafka's clients for the tests. It needs kcat, Python with pip, a JDK 17 with Maven, and Go.",
+  "Installs Kafka's clients for the tests. It needs kcat, Python with pip, a JDK 25 with Maven, and Go 1.27.",
   { only: { type: 'string', default: Object.keys(clients).join(), help: 'clients to install, separated by commas' } },
 )
 for (const name of values.only.split(',')) {

@@ -93,7 +93,7 @@ export function java(mainClass, args, { jvm = CHEAP_JVM, logLevel = 'warn', proj
 /** @param {string} project @param {string} jars */
 function ownClasses(project, jars) {
   const files = sourcesIn(project, /\.java$/)
-  const flags = [...CHEAP_JVM.map((flag) => `-J${flag}`), '-proc:none', '-encoding', 'UTF-8', '--release', '17']
+  const flags = [...CHEAP_JVM.map((flag) => `-J${flag}`), '-proc:none', '-encoding', 'UTF-8', '--release', '25']
   return cached('classes', [jars, ...files.map((file) => fs.readFileSync(file))], (target) =>
     run('javac', [...flags, '-cp', jars, '-d', target, ...files]),
   )

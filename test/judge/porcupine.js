@@ -22,7 +22,7 @@ export async function buildCellChecker(directory, signal) {
   const binary = path.join(directory, 'porcupine')
   const env = { ...process.env, GOTOOLCHAIN: 'local' }
   await run('go', ['build', '-buildvcs=false', '-o', binary, '.'], { cwd: SOURCES, env, signal }).catch((cause) => {
-    throw new Error('Porcupine could not be built; it needs Go 1.21 or later', { cause })
+    throw new Error('Porcupine could not be built; it needs Go 1.27 or later', { cause })
   })
   return async (cells, drawingDirectory) => {
     // A refused call and an unanswered read have no effect.

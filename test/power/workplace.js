@@ -32,8 +32,8 @@ export class Workplace {
     run('mount -t tmpfs power', root)
     fs.mkdirSync(this.at('fuse'))
     for (let disk = 0; disk < DISKS_MAX; disk++) fs.mkdirSync(this.at('mount', disk))
-    run('cc -O2 -o', this.at('disk'), source('disk.c'))
-    run('cc -O2 -shared -fPIC -o', this.at('preload.so'), source('preload.c'))
+    run('cc -std=gnu23 -O2 -o', this.at('disk'), source('disk.c'))
+    run('cc -std=gnu23 -O2 -shared -fPIC -o', this.at('preload.so'), source('preload.c'))
   }
 
   /** @param {string} name @param {number | ''} disk */

@@ -1,4 +1,4 @@
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 WORKDIR /app
 COPY package*.json walrus-log-*.tgz ./
 RUN npm ci --omit=dev && mkdir /data && chown node /data

@@ -1,6 +1,6 @@
 module walrus-bench-cluster-driver
 
-go 1.26.8
+go 1.27.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0

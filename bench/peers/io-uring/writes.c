@@ -1,6 +1,6 @@
 // Compares plain system calls with io_uring, for the writes of 200 busy partitions. Linux only; it needs no liburing.
 //
-//   cc -O2 -o /tmp/writes bench/peers/io-uring/writes.c && /tmp/writes DIRECTORY
+//   cc -std=gnu23 -O2 -o /tmp/writes bench/peers/io-uring/writes.c && /tmp/writes DIRECTORY
 //
 // A pass appends one record to each of 200 files, writes all of them to a write-ahead log, and syncs that log. With io_uring, a pass is one
 // system call, and the 200 writes may overlap the sync. The two ways alternate, and each figure is the median of the rounds.

@@ -108,7 +108,7 @@ export const slowSyncs: Case = {
   async run(settings) {
     const tools = new SetUpTools(settings.progress)
     const folder = await tools.prepared(NAME, async (cwd) => {
-      await tools.run('cc', ['-O2', '-shared', '-fPIC', '-o', 'slow-syncs.so', 'slow-syncs.c'], { cwd })
+      await tools.run('cc', ['-std=gnu23', '-O2', '-shared', '-fPIC', '-o', 'slow-syncs.so', 'slow-syncs.c'], { cwd })
     })
     using slow = new SlowSyncs(join(folder, 'slow-syncs.so'), settings.directory)
     const rows = [await appendRow(settings, slow)]

@@ -87,7 +87,8 @@ export const CONTENDERS: readonly Contender[] = [
     warmUpSeconds: 0.1,
     isBare: true,
     async setUp(tools) {
-      const build = async (cwd: string) => void (await tools.run('cc', ['-O2', '-o', 'bare', 'bare.c'], { cwd }))
+      const build = async (cwd: string) =>
+        void (await tools.run('cc', ['-std=gnu23', '-O2', '-o', 'bare', 'bare.c'], { cwd }))
       const folder = await tools.prepared('bare-cluster', build)
       return { node: bareBy(join(folder, 'bare')), driver: await goDriver(tools, 'bare') }
     },

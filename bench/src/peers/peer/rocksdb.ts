@@ -28,7 +28,7 @@ function prepare(tools: SetUpTools): Promise<string> {
   return tools.prepared('rocksdb', async (made) => {
     await unpackDebianPackages(tools, made)
     const include = join(debianRoot(made), 'usr/include')
-    const driver = ['-std=c++20', '-O2', `-I${include}`, 'driver.cc', '-o', 'driver']
+    const driver = ['-std=c++23', '-O2', `-I${include}`, 'driver.cc', '-o', 'driver']
     const library = [`-L${debianLibraries(made)}`, '-Wl,--allow-shlib-undefined', '-l:librocksdb.so.7.8', '-lpthread']
     await tools.run('g++', [...driver, ...library], { cwd: made })
   })
