@@ -32,7 +32,7 @@ export const STAGE_RULES = [
     '«attempt <= verdict.attempt»',
     'true',
   ]),
-  inStage('no other record is blamed', 'a call that awaits beside others is not blamed', [
+  inStage('is shown only if it is alone', 'a call that awaits beside others is not blamed', [
     'walrus/stage-words',
     '«this.#words[this.#at + STAGE_RUNNING_AT] > 1»',
     'false',

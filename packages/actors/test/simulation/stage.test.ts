@@ -1,4 +1,7 @@
 import { expect, test } from 'vitest'
+import { jobThreadAt } from '#actors/runtime/memory/layout.js'
+import type { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
+import { StageWords } from '#actors/walrus/stage-words.js'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { StageStory } from './stage-story.js'
 
@@ -20,4 +23,17 @@ test('a record that ends threads gets its attempts within a bound of deaths, and
   const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => new StageStory(seed, counts, trace).run())
   expect(failed).toEqual([])
   if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(EFFECTS))
+})
+
+test('a call that awaits is shown only if it is alone, or the others have its record', () => {
+  const words = new Int32Array(2 * jobThreadAt(1))
+  const stage = new StageWords({ words, doubles: new Float64Array(words.buffer) } as unknown as SharedMemory, 0)
+  function shownAfterAwait(offset: number, isSameRecord: boolean) {
+    stage.begin(0, offset, 1, true)
+    stage.awaits(isSameRecord)
+    return stage.call?.offset
+  }
+  expect(shownAfterAwait(7, false)).toBe(7)
+  expect(shownAfterAwait(7, true)).toBe(7)
+  expect(shownAfterAwait(8, false)).toBeUndefined()
 })
