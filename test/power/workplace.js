@@ -32,8 +32,9 @@ export class Workplace {
     run('mount -t tmpfs power', root)
     fs.mkdirSync(this.at('fuse'))
     for (let disk = 0; disk < DISKS_MAX; disk++) fs.mkdirSync(this.at('mount', disk))
-    run('cc -std=gnu23 -O2 -o', this.at('disk'), source('disk.c'))
-    run('cc -std=gnu23 -O2 -shared -fPIC -o', this.at('preload.so'), source('preload.c'))
+    // GCC knows C23 by that name only from version 14 on, and the nightly workflow's image has 13.
+    run('cc -std=gnu2x -O2 -o', this.at('disk'), source('disk.c'))
+    run('cc -std=gnu2x -O2 -shared -fPIC -o', this.at('preload.so'), source('preload.c'))
   }
 
   /** @param {string} name @param {number | ''} disk */
