@@ -1,4 +1,4 @@
-import type { MakeDestination } from '@walrus-log/actors'
+import type { MakeDestination } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { processWarning } from '@walrus-log/core'
 import { thisMachine } from '../machine.js'
 import { nameOf } from '../net/addresses.js'

@@ -1,6 +1,6 @@
 // The group coordinator: assigns partitions to the members of every consumer group, and rebalances when members join, leave or time out.
 
-import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import {
   type Assignment,
   ConsumerGroup,

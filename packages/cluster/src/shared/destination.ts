@@ -1,6 +1,6 @@
 // The module that the forwarding thread of a shared log loads.
 
-import type { MakeDestination } from '@walrus-log/actors'
+import type { MakeDestination } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import type { SharedLogData } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
 import { sharedDestination } from './shared-destination.js'
 import { machineOf } from './this-machine.js'

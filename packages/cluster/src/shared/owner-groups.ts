@@ -1,5 +1,5 @@
-import type { Attendance, DistantMember } from '@walrus-log/actors'
 import { closedError } from '@walrus-log/actors/internal/log/common/errors.js'
+import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import type { OwnedLog } from '@walrus-log/actors/internal/log/raw/served-log.js'
 import {
   type Assignment,

@@ -1,4 +1,4 @@
-import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import {
   type Cursors,
   CursorTable,

@@ -1,4 +1,4 @@
-import type { DistantMember } from '@walrus-log/actors'
+import type { DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { type Cursors, CursorTable } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { GroupCoordinator } from '#cluster/groups/coordinator.js'

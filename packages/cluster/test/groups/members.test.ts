@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { type Cursors, CursorTable, REPAIR_MS, WalrusError } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { Heartbeats } from '#cluster/client/heartbeats.js'

@@ -1,5 +1,5 @@
 import { promises as files } from 'node:fs'
-import type { ProducedBatch } from '@walrus-log/actors'
+import type { ProducedBatch } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { TopicStore } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { pause } from '#cluster/machine.js'

@@ -1,4 +1,4 @@
-import type { DistantPartition } from '@walrus-log/actors'
+import type { DistantPartition } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import {
   batchBaseOffset,
   encodeBatch,

@@ -120,10 +120,10 @@ function lineOf(record: ShownScheduled, showsTopic: boolean, { isTerminal, colum
   return head + fitToLine(rest, { isTerminal, columns: Math.max(columns - head.length, REST_COLUMNS_MIN) })
 }
 
-const dueText = ({ dueMs, isPaused }: ShownScheduled): string => (isPaused ? 'paused' : timeText(dueMs))
+const dueText = ({ dueAt, isPaused }: ShownScheduled): string => (isPaused ? 'paused' : timeText(dueAt))
 
 function rowOf(record: ShownScheduled): string[] {
-  const { topic, id, schedule, lastMs, missed } = record
-  const last = lastMs === undefined ? 'never' : timeText(lastMs)
+  const { topic, id, schedule, lastAt, missed } = record
+  const last = lastAt === undefined ? 'never' : timeText(lastAt)
   return [topic, id, schedule!, dueText(record), last, missed!].map(printable)
 }

@@ -9,7 +9,7 @@
 //
 // `core/backup/cut.ts` does the same from another process, and therefore has to scan every file.
 
-import type { LogLink, LogNotice } from '@walrus-log/actors'
+import type { LogLink, LogNotice } from '@walrus-log/actors/internal/log/store/store.js'
 import { CURSOR_TOPIC, type FileSystem, isName, logFlags, STAGING_TOPIC, WalrusError } from '@walrus-log/core'
 import type { Manifest, ManifestChanges } from '../protocol/index.js'
 import { BatchVerifier } from './batch-verifier.js'

@@ -1,4 +1,4 @@
-import type { LogLink } from '@walrus-log/actors'
+import type { LogLink } from '@walrus-log/actors/internal/log/store/store.js'
 import {
   assert,
   backoffMs,

@@ -1,6 +1,7 @@
 // The messages between the thread that opened a log and its store thread. The first call is `open`, and the last is `close`.
 
-import type { LinkPlace, StoreEvent, StoreRequest } from '@walrus-log/actors'
+import type { StoreEvent } from '@walrus-log/actors'
+import type { LinkPlace, StoreRequest } from '@walrus-log/actors/internal/log/store/store.js'
 import type { AnswerMessage, EncodedError, SettledSegment } from '@walrus-log/core'
 import type { StoreSettings } from '../settings.js'
 import type { StorePlace } from './store-note.js'

@@ -1,7 +1,7 @@
 // The store's entry point, called on the log's host thread.
 
 import { randomUUID } from 'node:crypto'
-import type { OpenStore, StoreRequest } from '@walrus-log/actors'
+import type { OpenStore, StoreRequest } from '@walrus-log/actors/internal/log/store/store.js'
 import type { startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { assert, processWarning } from '@walrus-log/core'
 import { ColdReads } from '../cold/index.js'

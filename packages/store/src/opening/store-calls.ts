@@ -1,7 +1,8 @@
 // The work of a log's store thread. It takes over the log and then mirrors it, or follows the bucket for a read-only log.
 
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
-import type { LinkPlace, LogLink, StoreEvent } from '@walrus-log/actors'
+import type { StoreEvent } from '@walrus-log/actors'
+import type { LinkPlace, LogLink } from '@walrus-log/actors/internal/log/store/store.js'
 import { encodeError, type FileSystem, systemErrorCode, withCode } from '@walrus-log/core'
 import { listen } from '../cold/messages.js'
 import { Mirror } from '../mirror/index.js'

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import os from 'node:os'
-import type { OpenLink } from '@walrus-log/actors'
+import type { OpenLink } from '@walrus-log/actors/internal/log/store/store.js'
 import { threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { answerCall, type CallMessage, encodeError } from '@walrus-log/core'
 import { innerFileSystem } from '../cold/inner-file-system.js'

@@ -5,7 +5,8 @@
 
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { StoreEvent, StoreRequest } from '@walrus-log/actors'
+import type { StoreEvent } from '@walrus-log/actors'
+import type { StoreRequest } from '@walrus-log/actors/internal/log/store/store.js'
 import {
   assert,
   CONFIG_FILE,

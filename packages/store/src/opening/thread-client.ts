@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
+import type { StoreEvent } from '@walrus-log/actors'
+import type { LinkPlace } from '@walrus-log/actors/internal/log/store/store.js'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {

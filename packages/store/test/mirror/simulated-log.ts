@@ -1,7 +1,7 @@
 // A writable log as the mirror sees it: real partitions on a simulated disk, with the host's points and notices, but no threads.
 
 import path from 'node:path'
-import type { LogNotice } from '@walrus-log/actors'
+import type { LogNotice } from '@walrus-log/actors/internal/log/store/store.js'
 import {
   compactPartition,
   compressSegment,

@@ -1,7 +1,8 @@
 // Hosts on simulated disks that take over one simulated bucket from each other. Each runs the real takeover, mirror and engine code.
 
 import path from 'node:path'
-import type { LogNotice, StoreEvent } from '@walrus-log/actors'
+import type { StoreEvent } from '@walrus-log/actors'
+import type { LogNotice } from '@walrus-log/actors/internal/log/store/store.js'
 import {
   type FileSystem,
   PartitionLog,

@@ -53,14 +53,14 @@ export interface ScheduleOptions extends CallOptions {
 export interface Scheduled {
   /** The id to pass to `topic.cancelScheduled`, from any process. */
   id: string
-  /** When the record is due, in milliseconds since 1970. Every result has it. */
-  dueAt?: number
+  /** When the record is due, in milliseconds since 1970. */
+  dueAt: number
   /**
    * The same as `dueAt`.
    *
    * @deprecated Use `dueAt`.
    */
-  dueMs: number
+  dueMs?: number
   /** Set while a recurring record is paused. `dueAt` is then in the far future. */
   isPaused?: true
 }
