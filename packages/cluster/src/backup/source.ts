@@ -1,4 +1,4 @@
-import type { Destination } from '@walrus-log/actors'
+import type { Destination } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { CURSOR_TOPIC, type History, type Remote, systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import type { NodeCalls } from '../net/calls/node-calls.js'
 

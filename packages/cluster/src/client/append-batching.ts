@@ -1,6 +1,6 @@
 // Sends a client's batches to the partition leaders in order. Batches that are ready at the same time share one call per connection.
 
-import type { ProducedBatch } from '@walrus-log/actors'
+import type { ProducedBatch } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import {
   type AnswerMessage,
   CURSOR_TOPIC,

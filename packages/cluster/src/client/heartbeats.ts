@@ -1,7 +1,7 @@
 // Keeps a client's consumers in their groups. Each consumer keeps one long poll open at the group coordinator. The poll is its heartbeat,
 // and the reply reports any rebalance. Heartbeats continue while the consumers' own threads are busy.
 
-import type { Attendance, DistantMember } from '@walrus-log/actors'
+import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import { type Blockage, hasNewQuestion, systemErrorCode } from '@walrus-log/core'
 import { isSameShares } from '../groups/session-timeout.js'
 

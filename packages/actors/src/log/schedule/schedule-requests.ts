@@ -70,13 +70,13 @@ export async function listScheduled<Value>(
   const reply = await unlessAborted(signal, client.control.scheduledRecords(query))
   // A node of an earlier release has no recurring records, and lists the others.
   const items = reply.items.filter(({ repeat }) => !recurring || repeat !== undefined)
-  const records = items.map(({ value: bytes, headers, repeat, ...item }) =>
+  const records = items.map(({ value: bytes, headers, repeat, dueMs, lastMs, ...item }) =>
     withKeyTextAndValue({
       ...item,
-      dueAt: item.dueMs,
-      ...(item.lastMs !== undefined && { lastAt: item.lastMs }),
+      dueAt: dueMs,
+      ...(lastMs !== undefined && { lastAt: lastMs }),
       ...(repeat && shownRepeat(repeat)),
-      ...pausedAt(item.dueMs),
+      ...pausedAt(dueMs),
       headers: headers && (decode('msgpack', headers) as Record<string, unknown>),
       bytes,
       get value(): Value | null {
@@ -184,7 +184,7 @@ export class ScheduleRequests implements OpenProducer {
       // Applications replace their recurring records at each start, and they must be able to start on a full disk.
       const same = await unlessAborted(signal, this.#findSame(item))
       if (same === undefined) throw error
-      return { id: same.id, dueAt: same.dueMs, dueMs: same.dueMs, status: 'replaced', ...pausedAt(same.dueMs) }
+      return { id: same.id, dueAt: same.dueMs, status: 'replaced', ...pausedAt(same.dueMs) }
     }
     const { firstId, epoch, outcomes } = reply
     const outcome = outcomes.get(index)
@@ -192,7 +192,6 @@ export class ScheduleRequests implements OpenProducer {
     return {
       id: id ?? scheduleId(firstId + index, epoch),
       dueAt,
-      dueMs: dueAt,
       status: outcome?.[1] ?? 'created',
       ...pausedAt(outcome?.[2]),
     }
