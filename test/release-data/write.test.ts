@@ -13,13 +13,14 @@ import { NodeProcesses } from '../../packages/cluster/test/nodes/node-processes.
 import { kill } from '../../packages/cluster/test/shared/sharers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { TextConnection } from '../../packages/cluster/test/support/text-connection.js'
-import { walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
+import { commandFile, walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
 import { contentOf } from '../released/content.js'
 import { faceOf } from '../released/face.js'
 import { range } from './common.js'
 import { writeLog } from './log.js'
 import { writeProgram } from './program.js'
+import { writeClusterBackup, writeGap, writeIngested, writeStubs, writeTombstones } from './rare-files.js'
 import { writeService } from './service.js'
 
 const TARGET = process.env['WALRUS_RELEASE_FOLDER']
@@ -215,4 +216,15 @@ test('two processes write to a shared log, and are killed', async () => {
   await other.run('round', 'b')
   await Promise.all([owner.kill(), other.kill()])
   storeArchive('shared.tar.gz', 'data')
+})
+
+test('the kinds of file that the other archives lack are written', async () => {
+  const { inside, storeArchive } = folders()
+  const build = { Walrus, Cluster, commandFile }
+  await writeIngested(build, inside('ingested'))
+  await writeStubs(build, inside('stubs'))
+  await writeGap(build, inside('gap'))
+  await writeTombstones(build, inside('tombstones'))
+  await writeClusterBackup(build, inside('backup'))
+  storeArchive('rare-files.tar.gz', 'ingested', 'stubs', 'gap', 'tombstones', 'backup')
 })

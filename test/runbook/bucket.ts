@@ -39,6 +39,17 @@ export class Bucket {
     return this
   }
 
+  /** The `store` option that points a log at this server. */
+  optionsFor(url: string) {
+    const { AWS_ENDPOINT_URL: endpoint, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = this.env
+    return {
+      url,
+      endpoint: endpoint!,
+      region: 'us-east-1',
+      credentials: { accessKeyId: id!, secretAccessKey: secret! },
+    }
+  }
+
   keys(prefix: string): string[] {
     return [...this.objects.keys()].filter((key) => key.startsWith(prefix)).sort()
   }
