@@ -4,8 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout } from 'node:timers/promises'
-import Database from 'libsql'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Walrus } from 'walrus-log'
 import { reservePort } from '../../packages/cluster/test/support/ports.js'
@@ -47,12 +47,8 @@ async function pipeline(settings: Record<string, string> = {}) {
     fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST', signal: AbortSignal.timeout(30_000), ...init })
 
   function query<Row>(sql: string): Row[] {
-    const db = new Database(join(directory, 'visits.db'), { timeout: 5000 })
-    try {
-      return db.prepare(sql).all() as Row[]
-    } finally {
-      db.close()
-    }
+    using db = new DatabaseSync(join(directory, 'visits.db'), { timeout: 5000 })
+    return db.prepare(sql).all() as Row[]
   }
 
   const totals = async () => (await fetch(`http://127.0.0.1:${totalsPort}`)).json()

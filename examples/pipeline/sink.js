@@ -1,20 +1,24 @@
-import Database from 'libsql'
+import { DatabaseSync } from 'node:sqlite'
 
-const db = new Database(`${process.env.DATA_DIR ?? './data'}/visits.db`)
-db.exec(`PRAGMA busy_timeout = 5000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+const db = new DatabaseSync(`${process.env.DATA_DIR ?? './data'}/visits.db`, { timeout: 5000 })
+db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE IF NOT EXISTS visits (id INTEGER, host TEXT, path TEXT, browser TEXT);
   CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, position TEXT)`)
 const insert = db.prepare('INSERT INTO visits VALUES (:id, :host, :path, :browser)')
-const move = db.prepare(
-  'INSERT INTO positions VALUES (?1, ?2) ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3',
-)
-
-export const positions = () => db.prepare('SELECT position FROM positions').pluck().all()
+const move = db.prepare(`INSERT INTO positions VALUES (?1, ?2)
+  ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3`)
+export const positions = () => Array.from(db.prepare('SELECT position FROM positions').all(), (row) => row.position)
 export const retryMs = () => 1000
 
 // The rows and their position are stored together, so a crash neither skips nor repeats a row.
-export default db.transaction((records, { positions, previous }) => {
-  for (const [part, position] of positions)
-    if (move.run(part, position, previous.get(part)).changes !== 1) throw new Error('these rows are already stored')
-  for (const { value } of records) insert.run(value)
-})
+export default (records, { positions, previous }) => {
+  db.exec('BEGIN')
+  try {
+    for (const [part, position] of positions)
+      if (move.run(part, position, previous.get(part)).changes !== 1) throw new Error('these rows are already stored')
+    for (const { value } of records) insert.run(value)
+    db.exec('COMMIT')
+  } finally {
+    if (db.isTransaction) db.exec('ROLLBACK')
+  }
+}

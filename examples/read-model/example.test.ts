@@ -32,5 +32,5 @@ test('a redriven order is in the read model once', async () => {
   expect(await (await walrus.topic('orders.dead')).redrive()).toMatchObject({ redriven: 1 })
   const db = openDatabase(':memory:')
   await catchUp(db, orders)
-  expect(db.prepare('SELECT id FROM orders').pluck().all()).toEqual(['a'])
+  expect(db.prepare('SELECT id FROM orders').all()).toEqual([{ id: 'a' }])
 })

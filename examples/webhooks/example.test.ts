@@ -12,9 +12,6 @@ import { hasChromium, launchChromium } from '../support/chromium.js'
 import { copied } from '../support/copied.js'
 import type { Message } from './inbox.js'
 
-/** Node 20 cannot strip types. */
-const TYPES = Reflect.get(process.features, 'typescript') ? [] : ['--import', 'tsx']
-
 interface Service {
   process: ChildProcess
   address: string
@@ -29,7 +26,7 @@ async function start(copy: string, subscribers: Record<string, string>): Promise
     SUBSCRIBERS: names.join(' '),
     WALRUS_DATA_DIR: join(copy, 'data'),
   }
-  const child = spawn(process.execPath, [...TYPES, 'main.ts'], { cwd: copy, env, stdio: ['ignore', 'pipe', 'inherit'] })
+  const child = spawn(process.execPath, ['main.ts'], { cwd: copy, env, stdio: ['ignore', 'pipe', 'inherit'] })
   onTestFinished(() => void child.kill('SIGKILL'))
   const [line] = await once(createInterface(child.stdout), 'line')
   return { process: child, address: /http:\S+/.exec(line)?.[0] ?? '' }

@@ -5,10 +5,10 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { basename, join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { threadUsageSince } from '../machine.js'
-import { loadPackage } from '../peers/node-driver/package-loader.js'
 import { syncedRedis } from '../peers/peer/redis.js'
 import { Child, freePort, startServer } from '../peers/run/child.js'
 import { SetUpTools } from '../peers/set-up/tools.js'
@@ -29,17 +29,12 @@ export interface PipelineRun {
   cpu: Record<'client' | 'web' | 'main' | 'redis', number>
 }
 
-interface Database {
-  prepare(sql: string): { all(): Record<string, number>[] }
-  close(): void
-}
-
 export class RunningPipeline {
   readonly #directory: string
   readonly #webIds: number[] = []
   #main: Child | undefined
   #redis: Child | undefined
-  #database: Database | undefined
+  #database: DatabaseSync | undefined
   #port = 0
   #totalsPort = 0
   #visits = 0
@@ -107,7 +102,6 @@ export class RunningPipeline {
     const filter = (file: string): boolean => !['node_modules', 'data'].includes(basename(file))
     for (const folder of [EXAMPLE, peer]) cpSync(folder, program, { recursive: true, filter })
     symlinkSync(join(peer, 'node_modules'), join(directory, 'node_modules'))
-    symlinkSync(join(EXAMPLE, 'node_modules'), join(program, 'node_modules'))
     const port = await freePort()
     this.#redis = await startServer('redis', await syncedRedis(tools, directory, port), directory, port)
     return { program, environment: { REDIS_PORT: String(port) } }
@@ -124,9 +118,8 @@ export class RunningPipeline {
   }
 
   #query(sql: string): Record<string, number> {
-    const open = loadPackage<new (file: string, options: object) => Database>(EXAMPLE, 'libsql')
-    this.#database ??= new open(join(this.#directory, 'visits.db'), { timeout: WAIT_MS_MAX })
-    return this.#database.prepare(sql).all()[0]
+    this.#database ??= new DatabaseSync(join(this.#directory, 'visits.db'), { timeout: WAIT_MS_MAX })
+    return this.#database.prepare(sql).get() as Record<string, number>
   }
 
   async #total(): Promise<number> {
