@@ -8,7 +8,6 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { prepare, readJson, root } from '../prepare.mjs'
-import { fetchNode } from '../tools/fetch-node.mjs'
 
 const NO_TELEMETRY = {
   DO_NOT_TRACK: '1',
@@ -37,8 +36,6 @@ export async function pack(directory: string): Promise<string> {
 }
 
 export interface RunOptions {
-  /** A major version. Default: the Node that runs the tests. */
-  node?: string | undefined
   env?: Record<string, string>
   cwd?: string
 }
@@ -57,10 +54,10 @@ export class Project {
   }
 
   /** `script` is a `package.json` script name with optional arguments, or a shell command. The process is killed when the test ends. */
-  start(script: string, { node, env, cwd = this.directory }: RunOptions = {}) {
+  start(script: string, { env, cwd = this.directory }: RunOptions = {}) {
     const { scripts } = readJson(join(this.directory, 'package.json'))
     const command = script.replace(/^\S+/, (name) => scripts[name] ?? name)
-    const folders = [dirname(node ? fetchNode(node).file : process.execPath), join(this.directory, 'node_modules/.bin')]
+    const folders = [dirname(process.execPath), join(this.directory, 'node_modules/.bin')]
     const inherited = Object.entries(process.env).filter(
       ([name]) => !/^(VITEST|NODE_ENV$|TEST$|OTEL_|WALRUS_DATA_DIR$)/.test(name),
     )

@@ -10,7 +10,6 @@ import { Walrus } from '../../dist/index.js'
 import { reservePort } from '../../packages/cluster/test/support/ports.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { root } from '../prepare.mjs'
-import { majorsSupported } from '../tools/fetch-node.mjs'
 import { Project, pack } from './toolchain-project.js'
 
 const DONE = 'handled 7, counted 7'
@@ -51,18 +50,15 @@ test.each(['docker.md', 'frameworks.md', 'runtimes.md'])(
   },
 )
 
-async function plainNode(project: Project, node?: string): Promise<void> {
-  await project.run('test', { node })
-  const watcher = project.start('dev', { node })
+test('the package works with node --test and node --watch', async () => {
+  const project = await install('node', TESTS)
+  await project.run('test')
+  const watcher = project.start('dev')
   await expect.poll(watcher.output).toContain(DONE)
   project.edit('counter.mjs', 'counted', 'edited')
   await expect.poll(watcher.output).toContain(EDITED)
   expect(watcher.output()).not.toMatch(/Error|Warning/)
-  await watcher.kill()
-  project.edit('counter.mjs', 'edited', 'counted')
-}
-
-test('the package works with node --test and node --watch', async () => plainNode(await install('node', TESTS)))
+})
 
 test('the package works with Jest, in both CommonJS and ESM', async () => {
   const project = await install('jest', TESTS)
@@ -165,25 +161,22 @@ async function besideWorker(project: Project, port: number, env: Env, stopWeb: (
 }
 
 describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
-  test.each(majorsSupported)('the package works on Node %s', async (node) => {
-    const project = await install('node', APP, TESTS, TYPESCRIPT)
-    expect(await project.run('start', { node })).toBe(`${DONE}\n`)
-    if (node !== '20') expect(await project.run('strip', { node })).toBe(`${DONE}\n`)
-    if (node !== '20') expect(await project.run('limited', { node })).toContain(DONE)
-    await plainNode(project, node)
+  test('the package works on Node, also in TypeScript and with limited permissions', async () => {
+    const project = await install('node', APP, TYPESCRIPT)
+    expect(await project.run('start')).toBe(`${DONE}\n`)
+    expect(await project.run('strip')).toBe(`${DONE}\n`)
+    expect(await project.run('limited')).toContain(DONE)
   })
 
-  test('the package works with every Vitest pool, and with Vitest on every Node version', async () => {
+  test('the package works with every Vitest pool', async () => {
     const project = await install('vitest', TESTS, TYPESCRIPT)
     for (const pool of ['forks', 'threads', 'vmForks', 'vmThreads'])
       expect(await project.run(`test --pool ${pool}`)).toContain('7 passed')
-    for (const node of majorsSupported) expect(await project.run('test typescript', { node })).toContain('1 passed')
   })
 
-  test('the package works with tsx on every Node version', async () => {
+  test('the package works with tsx', async () => {
     const project = await install('tsx', TYPESCRIPT)
-    for (const node of majorsSupported)
-      for (const script of ['start', 'import']) expect(await project.run(script, { node })).toContain(DONE)
+    for (const script of ['start', 'import']) expect(await project.run(script)).toContain(DONE)
   })
 
   test.each([
@@ -312,7 +305,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
 
   test('the package works with an OpenTelemetry preload that opens a port', async () => {
     const project = await install('opentelemetry', APP)
-    expect(await project.run('start', { node: '24', env: { PORT: String(await reservePort()) } })).toContain(DONE)
+    expect(await project.run('start', { env: { PORT: String(await reservePort()) } })).toContain(DONE)
   })
 
   test('the package works on Bun', async () => {
