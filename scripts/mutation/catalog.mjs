@@ -1,7 +1,7 @@
 // Lists the mutants of all suites, and what is stale about them. It reads the built tree and runs no test.
 //
-// A museum patch brings a fixed bug back. Its header has `Bug:` (what went wrong), `Fixed-in:` (the commit), `Test:` (the file that
-// finds it), and optionally `Name:` (a part of the test's title), `Seed:` (the first seed) and `Seeds:` (how many to try).
+// A museum patch brings back a fixed bug that lost or doubled records. Its header has `Bug:` (what went wrong), `Fixed-in:` (the commit),
+// `Test:` (the file that finds it), and optionally `Name:` (a part of the test's title), `Seed:` (the first seed) and `Seeds:` (how many to try).
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
