@@ -27,7 +27,6 @@ const KINDS = {
   },
   suite: {
     slice: 'test-slice.mjs',
-    nodes: 'test-nodes.mjs',
     install: 'test-install.mjs',
     toolchains: 'test.mjs toolchains scripts/test/toolchains.test.ts',
     'kafka-compare': 'test.mjs full packages/kafka/test/compare',

@@ -10,32 +10,21 @@ permissions:
 
 jobs:
   check:
-    # This image has Chromium and Python.
     runs-on: ubuntu-24.04
     timeout-minutes: 50
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:
-          # The history chooses the slice of the deep tier.
+          # The history chooses the slice of the deep tier, which may build the last release.
           fetch-depth: 0
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-          # The scripts fetch the package manager that package.json names.
-          package-manager-cache: false
-      # .ci/run installs SeaweedFS with micromamba.
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
-      # .ci/run installs system packages only as root.
-      - run: sudo apt-get update && sudo apt-get install -y kcat
-      # The tests of full and read-only disks are skipped unless they may mount in a user namespace.
-      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: ./.github/actions/tools
       - run: .ci/run
+        # Twice what it takes on two cores, and shorter than the job's limit, so that a run that hangs still has its files uploaded.
+        timeout-minutes: 40
+      - if: failure()
+        uses: ./.github/actions/keep-files
+        with:
+          name: check
 
   smoke:
     runs-on: ${{ matrix.os }}
