@@ -4,19 +4,23 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { EVENTUALLY } from './packages/core/test/support/waiting.js'
 import { packageFolders, root } from './scripts/prepare.mjs'
 import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
-import { filesOf, secondsOf, sliceOf, tiersRun, WORKERS } from './scripts/test-tiers.mjs'
-import { timesReporter } from './scripts/vitest-times.mjs'
+import { filesOf, isLong, sliceOf, WORKERS } from './scripts/test-tiers.mjs'
 
 const pathOf = (file: string): string => relative(root, file).replaceAll('\\', '/')
 
-/** Starts the longest files first, so that none runs alone at the end. */
+/** Starts the long files and the slice first, so that none runs alone at the end. The others keep Vitest's order. */
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const timed = files.map((specification) => {
-      const file = pathOf(specification.moduleId)
-      return { specification, seconds: secondsOf(file, tiersRun(file, process.env)) }
+    const slice = sliceOf(process.env)
+    const {
+      long = [],
+      sliced = [],
+      other = [],
+    } = Object.groupBy(await super.sort(files), ({ moduleId }) => {
+      const file = pathOf(moduleId)
+      return isLong(file) ? 'long' : slice.includes(file) ? 'sliced' : 'other'
     })
-    return timed.sort((left, right) => right.seconds - left.seconds).map(({ specification }) => specification)
+    return [...long, ...sliced, ...other]
   }
 }
 
@@ -28,7 +32,6 @@ const RESOURCES = [
 
 /** Set by scripts/test.mjs. If it is unset, the files named on the command line run regardless of their tier. */
 const tier = process.env['WALRUS_TEST_TIER'] ?? 'all'
-const timesFile = process.env['WALRUS_TEST_TIMES']
 // A few patterns, because matching every file against a list of all the tests takes a second.
 const ALL = [...packageFolders().map((folder) => `${pathOf(folder)}/test`), 'test', 'examples', 'scripts'].map(
   (folder) => `${folder}/**/*.test.ts`,
@@ -44,10 +47,10 @@ export default defineConfig({
     root,
     include: folder === '' ? files : files.filter((file) => file.startsWith(`${folder}/`)),
     tags: [
-      { name: 'deep', description: 'runs in the deep tier, unless it is recorded as fast' },
+      { name: 'deep', description: 'runs in the deep tier' },
       { name: 'linux', description: 'needs Linux, and is skipped elsewhere', skip: process.platform !== 'linux' },
     ],
-    globalSetup: 'scripts/vitest-setup.mjs',
+    globalSetup: ['scripts/vitest-setup.mjs', 'scripts/vitest-compile-cache.mjs'],
     setupFiles: 'scripts/vitest-globals.mjs',
     // Tests block their thread while they wait for workers, so they run in processes. Files share processes, because starting one takes as
     // long as running many files. A test that changes a global must restore it.
@@ -58,7 +61,7 @@ export default defineConfig({
     testTimeout: testLimitMs(process.env),
     hookTimeout: USUAL_LIMIT_MS,
     expect: { poll: { timeout: EVENTUALLY.timeout } },
-    reporters: ['default', 'json', ...(timesFile ? [timesReporter(timesFile)] : [])],
+    reporters: ['default', 'json'],
     outputFile: { json: process.env['WALRUS_TEST_RESULTS'] ?? 'node_modules/.cache/vitest-results.json' },
     // Test the published code: Node itself loads the built files once per process, in both tests and workers.
     server: { deps: { external: [/\/dist\//] } },

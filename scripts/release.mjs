@@ -21,7 +21,7 @@ const INSTALLING_PAGES = ['README.md', 'docs/operating/deploy.md']
 /** What test/release-data writes. */
 const DATA_FILES = [
   ...['content.json', 'face.json', 'nodes.json', 'programs.json'],
-  ...['data', 'nodes', 'programs', 'services', 'shared'].map((name) => `${name}.tar.gz`),
+  ...['data', 'nodes', 'programs', 'services', 'shared', 'rare-files'].map((name) => `${name}.tar.gz`),
 ]
 const SHORT_HASH_LENGTH = 8
 
@@ -133,10 +133,10 @@ async function finish() {
     `Review the API: git diff ${short(previous?.commit ?? 'HEAD')} -- api/walrus-log.api.md`,
     `Check that 'From ${previous?.version}' in ${GUIDE} has every step, and all that rules out a rollback.`,
     "Measure the README's table with 'npm run bench:readme', and commit.",
-    "Test that commit: '.ci/run', '.ci/run deep --release', 'npm run suite nodes' and 'npm run bench:release'.",
+    "Test that commit, alone on the machine: '.ci/run', '.ci/run deep --release COMMIT' and 'npm run bench:release'.",
+    'After a fix: rerun the full tier, the failed step and the nearest simulation. The last commit is then the release.',
     "If a fix changes what is stored, or adds a public name: 'npm run release -- --store-again'.",
-    "Commit scripts/release/results.json once 'npm run test:deep -- --release --list' shows nothing to run.",
-    "Run 'npm pack' in a clean checkout.",
+    "Run 'npm pack' in a clean checkout of the release.",
     "Before the next change to the product: 'npm run release -- --begin NEXT_VERSION'.",
   ])
 }
@@ -168,16 +168,6 @@ function releasedCommit({ folder, commit: registered }) {
   if (values.released === undefined && registered === undefined && git('status', '--porcelain', '-uno') !== '')
     refuse(`There are uncommitted changes, so HEAD may not be the release; commit and test them, or ${advice}`)
   return commit
-}
-
-/** What the results in a commit lack, as steps to do. They are void once the next version has begun. @param {string} commit */
-function missingResults(commit) {
-  const stored = JSON.parse(git('show', `${commit}:scripts/release/results.json`) ?? '{}')
-  if (stored.version !== current) return [`Check that ${short(commit)} was tested, because it has no recorded results.`]
-  /** @type {{ name: string, passed: boolean }[]} */
-  const results = stored.results
-  const latest = new Map(results.map(({ name, passed }) => [name, passed]))
-  return [...latest].flatMap(([name, passed]) => (passed ? [] : `Check why ${short(commit)} has FAILED '${name}'.`))
 }
 
 /** @param {string} next */
@@ -214,10 +204,7 @@ function begin(next) {
   setVersions(edits, next)
   deferSignals()
   const released = git('log', '-1', '--format=%s', commit)
-  report(`${current} is registered as ${short(commit)} (${released}), and ${next} has begun.`, edits.write(), [
-    ...missingResults(commit),
-    ...steps,
-  ])
+  report(`${current} is registered as ${short(commit)} (${released}), and ${next} has begun.`, edits.write(), steps)
 }
 
 if (values.begin === undefined && values.released !== undefined) refuse('--released needs --begin')

@@ -1,27 +1,28 @@
-// The deep tier: the slow tests, of which `.ci/run` runs only a slice, and a search for bugs on fresh seeds. It continues after a failure, and ends with
-// the result and the command of each step.
+// The deep tier: the slow tests, of which `.ci/run` runs only a slice, and a search for bugs on fresh seeds. With `--release`, it clones
+// a commit and runs that commit's own copy of this script.
 
 import { spawnSync } from 'node:child_process'
-import { createHash, randomInt } from 'node:crypto'
-import { join } from 'node:path'
+import { randomInt } from 'node:crypto'
+import { join, resolve } from 'node:path'
 import { ignorePrebuilt } from './bench/earlier-build.mjs'
+import { runChild } from './child.mjs'
+import { runSteps } from './deep-steps.mjs'
+import { fullHashOf } from './git.mjs'
 import { readOptions, refuse } from './options.mjs'
-import { prepare, readJson, root, runNode } from './prepare.mjs'
-import { RESULTS_FILE, recordResult, resultsOf } from './release/results.mjs'
-import { sum } from './test-durations.mjs'
-import { sliceableFiles } from './test-tiers.mjs'
+import { root } from './prepare.mjs'
+import { cloneAt, lockMachine } from './release/clone.mjs'
+import { filesOf, TOOLCHAINS } from './test-tiers.mjs'
 
 /**
  * @typedef {object} Part
  * @property {(minutes: number) => string[]} steps each a script in this folder, with its arguments
  * @property {number} [share] of `--minutes`, relative to the other parts. Without one, the part has a fixed amount of work.
- * @property {boolean} [usesSources] it builds or packs the product itself, so it counts as loading all of it
  */
 
 /** The soak test needs this long to trim every internal topic. */
 const SOAK_MINUTES = 20
 
-/** Tests are skipped without these, and a release must not record that as a pass. */
+/** Tests are skipped without these, and a release must not take that for a pass. */
 const OPTIONAL_TOOLS = [
   ['sh', '-c', 'test -n "$WALRUS_CHROMIUM" || which chromium || which chromium-browser || which google-chrome'],
   ['openssl', 'version'],
@@ -29,20 +30,19 @@ const OPTIONAL_TOOLS = [
   ['unshare', '--user', '--map-root-user', '--mount', 'true'],
 ]
 
-/** One step for each package's tests, so that a fix repeats only those that load it. */
-const testFolders = () => new Set(sliceableFiles().map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))
+const seed = randomInt(1, 1e9)
+
+/** One step for each package's tests, so that a failed step is quick to repeat. */
+function testFolders() {
+  const files = filesOf('deep').filter((file) => file !== TOOLCHAINS)
+  return [...new Set(files.map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))]
+}
 
 /** @type {Record<string, Part>} */
 const PARTS = {
-  tests: { steps: () => [...testFolders()].map((folder) => `test-slice.mjs ${folder}`) },
-  toolchains: {
-    usesSources: true,
-    steps: () => ['test-install.mjs', 'test.mjs toolchains scripts/test/toolchains.test.ts'],
-  },
-  smoke: {
-    usesSources: true,
-    steps: () => ['node', 'wine', 'bun', 'macos-stand-in'].map((name) => `smoke.mjs --on ${name}`),
-  },
+  tests: { steps: () => testFolders().map((folder) => `test-slice.mjs ${folder}`) },
+  toolchains: { steps: () => ['test-install.mjs', `test.mjs toolchains ${TOOLCHAINS}`] },
+  smoke: { steps: () => ['node', 'wine', 'bun', 'macos-stand-in'].map((name) => `smoke.mjs --on ${name}`) },
   kafka: {
     steps: () =>
       ['franz-go', 'transactions'].flatMap((name) => [0, 3].map((nodes) => `tools/kafka-${name}.mjs --nodes ${nodes}`)),
@@ -69,18 +69,17 @@ const PARTS = {
   power: {
     share: 2,
     steps: (minutes) =>
-      ['--sabotage', `--minutes ${minutes}`].map((how) => `power.mjs ${how}${values.release ? ' --required' : ''}`),
+      ['--sabotage', `--minutes ${minutes}`].map((how) => `power.mjs ${how}${isRequired ? ' --required' : ''}`),
   },
-  mutants: { share: 2, usesSources: true, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
+  mutants: { share: 2, steps: (minutes) => [`mutation/mutants.mjs --minutes ${minutes}`] },
 }
 
 const { values } = readOptions('Runs the slow tests, and searches for bugs with fresh seeds, faults and mutants.', {
   minutes: { type: 'number', default: '60', help: 'time that seeds, faults, chaos, judge, power and mutants share' },
   only: { type: 'string', default: Object.keys(PARTS).join(), help: 'parts to run, separated by commas' },
-  release: {
-    type: 'boolean',
-    help: `skip the steps that this product has passed, and record the others in ${RESULTS_FILE}`,
-  },
+  release: { type: 'string', help: 'test this commit, in a fresh clone and with --required' },
+  required: { type: 'boolean', help: 'fail where tests would be skipped for lack of a tool or a loop device' },
+  logs: { type: 'string', help: 'folder for the summary and the logs of failed steps (a new one in .cache/deep)' },
   list: { type: 'boolean', help: 'only print the steps' },
 })
 const parts = values.only.split(',').map((name) => {
@@ -89,53 +88,43 @@ const parts = values.only.split(',').map((name) => {
 })
 if (Number(values.minutes) === 0) refuse('--minutes must be at least 1')
 if (process.platform !== 'linux') refuse("The deep tier needs Linux. 'npm test' and 'npm run smoke' run anywhere")
-if (values.release && !values.list && parts.includes(PARTS['tests']))
+const commit =
+  values.release === undefined
+    ? undefined
+    : (fullHashOf(values.release) ?? refuse(`--release must name a commit, such as HEAD; got '${values.release}'`))
+const isRequired = values.required || commit !== undefined
+
+const shares = parts.reduce((sum, { share = 0 }) => sum + share, 0)
+const steps = parts.flatMap(({ steps, share = 0 }) =>
+  steps(Math.max(1, Math.round((Number(values.minutes) * share) / shares))),
+)
+if (values.list) {
+  process.stdout.write(steps.map((step) => `node scripts/${step}\n`).join(''))
+  process.exit(0)
+}
+
+if (isRequired && parts.includes(PARTS['tests']))
   for (const [file, ...words] of OPTIONAL_TOOLS)
     if (spawnSync(file, words).status !== 0)
-      refuse(
-        `'${[file, ...words].join(' ')}' fails, so tests would be skipped; '.ci/run deep --release' installs their tools`,
-      )
-if (values.release) ignorePrebuilt()
-await prepare()
+      refuse(`'${[file, ...words].join(' ')}' fails, so tests would be skipped; '.ci/run deep' installs their tools`)
 
-const { version } = readJson(join(root, 'package.json'))
-/** A release keeps its seed, so that a step that has failed meets the same faults again. */
-const seed = values.release
-  ? 1 + (createHash('sha256').update(version).digest().readUInt32BE() % 1e9)
-  : randomInt(1, 1e9)
+const startedAt = new Date().toISOString().replace(/[:.]/g, '-')
+const logs =
+  values.logs === undefined
+    ? join(root, '.cache/deep', commit === undefined ? startedAt : `${startedAt}-${commit.slice(0, 8)}`)
+    : resolve(process.env['INIT_CWD'] ?? '.', values.logs)
 
-/** @param {string} step */
-async function run(step) {
-  const command = `node scripts/${step}`
-  process.stdout.write(`== ${command}\n`)
-  const [script, ...words] = step.split(' ')
-  const startMs = performance.now()
-  const passed = (await runNode(join(root, 'scripts', script), words)) === 0
-  const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
-  return { passed, report: [`${passed ? 'passed' : 'FAILED'} ${minutes.padStart(6)} min  ${command}`] }
+if (commit === undefined) process.exitCode = await runSteps(['build.mjs', ...steps], logs)
+else {
+  await lockMachine()
+  ignorePrebuilt()
+  const clone = cloneAt(commit)
+  process.stdout.write(`Testing ${commit} in ${clone}. Run nothing else on this machine meanwhile\n`)
+  const words = ['--only', values.only, '--minutes', values.minutes, '--required', '--logs', logs]
+  const { status } = await runChild(process.execPath, ['scripts/test-deep.mjs', ...words], {
+    cwd: clone,
+    stdio: 'inherit',
+  })
+  process.stdout.write(`${commit} has ${status === 0 ? '' : 'NOT '}passed these parts: ${values.only}\n`)
+  process.exitCode = status
 }
-
-/** @param {string} step @param {Part} part */
-async function runAndRecord(step, part) {
-  // The sources may have changed during the last step.
-  await prepare()
-  return recordResult(root, step, () => run(step), part)
-}
-
-// A release may run the parts one by one, and each must then do the same work.
-const shares = sum((values.release ? Object.values(PARTS) : parts).map(({ share = 0 }) => share))
-const held = values.release ? await resultsOf(root) : undefined
-const lines = []
-for (const part of parts) {
-  for (const step of part.steps(Math.max(1, Math.round((Number(values.minutes) * (part.share ?? 0)) / shares)))) {
-    const earlier = held?.get(step)
-    if (earlier?.passed) lines.push(`${earlier.report}  (recorded on ${earlier.at.slice(0, 10)})`)
-    else if (values.list) lines.push(`${'to run'.padEnd(19)}node scripts/${step}`)
-    else {
-      const { passed, report } = await (values.release ? runAndRecord(step, part) : run(step))
-      lines.push(`${report}${earlier ? `  (FAILED on ${earlier.at.slice(0, 10)}, with the same product)` : ''}`)
-      if (!passed) process.exitCode = 1
-    }
-  }
-}
-process.stdout.write(`\n${lines.join('\n')}\n`)

@@ -1,13 +1,11 @@
 // Assigns every test to one tier: `quick` (`npm test`), `full` (the rest of `.ci/run`) or `deep` (`npm run test:deep`).
 //
 // An entry names a folder, or a file without its `.test.ts`. The longest entry that matches a file decides, and a file that none matches is
-// in the full tier. A test is *marked* as deep by its file's entry, or by the option `{ tags: 'deep' }`. A marked test runs in the full tier
-// all the same if its committed duration is a second or less, unless it needs a tool in `NEEDS`.
+// in the full tier. The option `{ tags: 'deep' }` moves a single test or suite to the deep tier.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { root } from './prepare.mjs'
-import { DURATIONS, isFast, sum } from './test-durations.mjs'
 
 /** @typedef {'quick' | 'full' | 'deep'} Tier */
 
@@ -20,16 +18,16 @@ const [ACTORS, CLUSTER, COMMAND, CORE, KAFKA, STORE] = ['actors', 'cluster', 'co
 
 /** How many files run at once. Each keeps several threads busy but sometimes waits, and a third fills those gaps. More would only contend. */
 export const WORKERS = 3
-/** The duration assumed for a file that has none recorded. */
-const UNKNOWN_SECONDS = 10
+/** With this many files in a slice, the average one adds half a minute to `.ci/run`. */
+const SLICE_FILES_MAX = 6
 
-/** The files that need what `.ci/run` cannot count on. Even their fast tests are in the deep tier. */
+/** The files that need what `.ci/run` cannot count on. They are in the deep tier. */
 export const NEEDS = {
   'a JVM or Go': [
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'builds of releases': below('test/released', 'busy-queue delayed-jobs queues revised-jobs shared upgrade wal'),
+  'a build of the last release': below('test/released', 'busy-queue shared upgrade wal'),
 }
 
 /** @type {Record<Tier, string[]>} */
@@ -44,7 +42,7 @@ export const ENTRIES = {
     ...below(`${CLUSTER}/security`, 'secret certificates own-certificates tls'),
     ...below(STORE, 'protocol simulation s3/settings s3/check-store'),
     ...below(KAFKA, 'groups wire/codec server/connections server/authentication'),
-    ...below('scripts/test', 'docs durations portable slice tiers'),
+    ...below('scripts/test', 'docs portable tiers'),
   ],
   // Exceptions from the folders of the other tiers.
   full: [
@@ -52,7 +50,13 @@ export const ENTRIES = {
     ...below(`${CORE}/log`, 'state-file topic-store'),
     ...below(`${CLUSTER}/replication`, 'many-replicas partition'),
     `${STORE}/protocol/scale`,
-    ...below('examples', 'bank-account job-flows kafka leaderboard'),
+    ...below('examples', 'bank-account job-flows kafka leaderboard live-feed/page typescript-pool'),
+    ...below('bench/test', 'peers tally'),
+    ...below(`${CLUSTER}/fuzz`, 'commits credentials frames'),
+    `${CLUSTER}/applications/transactions/stories`,
+    `${CLUSTER}/kafka/simulation/stories`,
+    `${KAFKA}/fuzz/kafka-codec`,
+    `${STORE}/simulation/opening-crashes`,
   ],
   deep: [
     ...Object.values(NEEDS).flat(),
@@ -70,33 +74,46 @@ export const ENTRIES = {
     'examples',
     'bench/test',
     // Slow simulations and searches.
-    ...below(CORE, 'backup/backup-power backup/staged-backup simulation/exhaustive simulation/stories'),
-    ...below(KAFKA, 'fuzz transactions/limits'),
+    ...below(CORE, 'backup/backup-power backup/staged-backup'),
+    `${KAFKA}/fuzz`,
     `${ACTORS}/journal/simulation/reminders`,
-    ...below(`${ACTORS}/memory`, 'interleaving lane-slot-interleaving sync-words-interleaving'),
-    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/partitions kafka/simulation operations/pruning'),
-    ...below(
-      `${CLUSTER}/applications`,
-      'bank local-records queues/seeds queues/storage scheduling sinks/cluster stories transactions',
-    ),
-    ...below(`${CLUSTER}/programs`, 'programs group-admin moving-partitions'),
-    ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing threads'),
-    ...below(`${CLUSTER}/world`, 'stories tier tier-backup tier-copies tiered'),
-    ...below(`${STORE}/simulation`, 'opening-crashes mirror'),
+    ...below(CLUSTER, 'disasters fuzz kafka/partitions kafka/simulation'),
+    ...below(`${CLUSTER}/applications`, 'bank queues/seeds sinks/cluster transactions'),
+    ...below(`${CLUSTER}/programs`, 'programs group-admin'),
+    ...below(`${CLUSTER}/world`, 'many-clients outage securing tier'),
+    `${STORE}/simulation/mirror`,
     // Further kills and faults of features that the full tier already runs on real files, threads and processes.
-    ...below(`${ACTORS}/log`, 'close damaged-companions failing-disk large-batch leaks missing-folders shared-syncs'),
-    ...below(`${ACTORS}/log`, 'damaged-directory shortened writer-death writer-death-mixed'),
-    ...below(`${ACTORS}/group`, 'compaction each-crash each-kill faults threads trimmed'),
-    ...below(`${ACTORS}/entities`, 'kill repairs stray-errors'),
-    ...below(`${ACTORS}/transaction`, 'crashes faults uses'),
-    ...below(ACTORS, 'journal/kill subscription/kill transport/kill'),
-    ...below(`${ACTORS}/system`, 'ends environment modules thread-flags'),
-    ...below(KAFKA, 'embedded/listener embedded/partitions embedded/refusals embedded/shortened offsets'),
-    ...below(COMMAND, 'forget gzip ingest interrupt node-log object-store on-call order other-tools'),
-    ...below(COMMAND, 'resume rotated secured'),
+    ...below(`${ACTORS}/log`, 'close damaged-directory failing-disk large-batch leaks shared-syncs'),
+    ...below(`${ACTORS}/log`, 'shortened writer-death writer-death-mixed'),
+    ...below(`${ACTORS}/entities`, 'kill stray-errors'),
+    ...below(`${ACTORS}/transaction`, 'crashes faults'),
+    ...below(ACTORS, 'group/each-kill journal/kill subscription/kill system/environment transport/kill'),
+    ...below(KAFKA, 'embedded/listener embedded/shortened offsets'),
+    ...below(COMMAND, 'gzip interrupt node-log object-store on-call other-tools resume secured'),
     'packages/console/test/secured',
   ],
 }
+
+/** The full tier's longest files, which start first. */
+export const LONG = [
+  ...below('test', 'face released/programs released/released released/services'),
+  ...below('scripts/test', 'budgets guides package tutorial'),
+  ...below(`${ACTORS}/queue`, 'service-simulation'),
+  ...below(`${CLUSTER}/shared`, 'mirror simulation takeover unwell'),
+  ...below('packages/console/test', 'lists page queues'),
+]
+
+/** Its projects have no lockfiles, so another package's release can fail it. It is a step of its own in the deep tier. */
+export const TOOLCHAINS = 'scripts/test/toolchains.test.ts'
+
+/** The files whose deep tests take about two minutes or more. They are in no slice, and start first in the deep tier. */
+export const UNSLICED = [
+  ...below('test', 'face release-data released/upgrade'),
+  ...below('test/runbook', 'advice-nodes advice-outages backups disks full-cursors full-topic host nodes rescue'),
+  ...below('test/runbook', 'secrets store'),
+  ...below(`${ACTORS}/queue`, 'decode-cost read-cost saves'),
+  ...below(COMMAND, 'object-store soak'),
+]
 
 export const DEEP_TAG = /\btags: .*'deep'/
 
@@ -115,6 +132,9 @@ export const testFiles = () => ['packages', 'test', 'examples', 'scripts', 'benc
 /** @param {string} entry @param {string} file */
 export const matches = (entry, file) => file === `${entry}.test.ts` || file.startsWith(`${entry}/`)
 
+/** @param {string[]} entries @param {string} file */
+const isListed = (entries, file) => entries.some((entry) => matches(entry, file))
+
 /** @param {string} file @returns {string} */
 export function tierOf(file) {
   const matching = Object.entries(ENTRIES).flatMap(([tier, entries]) =>
@@ -124,44 +144,32 @@ export function tierOf(file) {
 }
 
 /** The key of `NEEDS` that lists a file, if any. @param {string} file */
-export const needOf = (file) =>
-  Object.entries(NEEDS).find(([, entries]) => entries.some((entry) => matches(entry, file)))?.[0]
+export const needOf = (file) => Object.entries(NEEDS).find(([, entries]) => isListed(entries, file))?.[0]
 
-/** The releases whose builds a file asks for by version (test/released/built-release.ts). @param {string} file */
-export const releasesNeededBy = (file) =>
-  [...readFileSync(join(root, file), 'utf8').matchAll(/\bbuiltRelease\('([\d.]+)'\)/g)].map(([, version]) => version)
+/** @param {string} file */
+export const isLong = (file) => isListed(LONG, file) || isListed(UNSLICED, file)
 
 /** @param {string} file @param {string[]} tags */
-export const isMarked = (file, tags) => tags.includes('deep') || tierOf(file) === 'deep'
-
-/** @param {string} file @param {string} name @returns {string} */
-const tierOfMarked = (file, name) => (isFast(DURATIONS.tests[file]?.[name]) && !needOf(file) ? 'full' : 'deep')
-
-/** @param {string} file @param {string} name the test's title after those of its suites, joined by ` > ` @param {string[]} tags */
-export const tierOfTest = (file, name, tags) => (isMarked(file, tags) ? tierOfMarked(file, name) : tierOf(file))
+export const tierOfTest = (file, tags) => (tags.includes('deep') ? 'deep' : tierOf(file))
 
 /** The files that may have tests of a tier. @param {string} tier */
-export function filesOf(tier) {
-  /** @param {string} file */
-  const hasMarkedTests = (file) =>
-    tier === 'deep'
-      ? DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))
-      : Object.keys(DURATIONS.tests[file] ?? {}).some((name) => tierOfMarked(file, name) === tier)
-  return testFiles().filter((file) => tierOf(file) === tier || hasMarkedTests(file))
-}
+export const filesOf = (tier) =>
+  testFiles().filter(
+    (file) => tierOf(file) === tier || (tier === 'deep' && DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))),
+  )
 
-/** The deep tier's files without the toolchains, whose projects have no lockfiles, so that another package's release can fail them. */
-export const sliceableFiles = () => filesOf('deep').filter((file) => file !== 'scripts/test/toolchains.test.ts')
+/** The files from which `.ci/run` takes its slice. */
+export const rotatingFiles = () => filesOf('deep').filter((file) => file !== TOOLCHAINS && !isListed(UNSLICED, file))
 
-/** The recorded duration of a file's tests in some tiers. @param {string} file @param {string[]} tiers */
-export function secondsOf(file, tiers) {
-  const parts = Object.entries(DURATIONS.tests[file] ?? {}).map(([name, seconds]) => ({
-    tier: tierOfMarked(file, name),
-    seconds,
-  }))
-  if (file in DURATIONS.files) parts.push({ tier: tierOf(file), seconds: DURATIONS.files[file] })
-  const run = parts.filter(({ tier }) => tiers.includes(tier))
-  return run.length === 0 && !(file in DURATIONS.tests) ? UNKNOWN_SECONDS : sum(run.map(({ seconds }) => seconds))
+/**
+ * Any `count` consecutive turns have every file once. The files are dealt like cards, because neighbours tend to be equally slow.
+ *
+ * @param {string[]} files @param {number} turn any non-negative integer
+ */
+export function partOfRotation(files, turn) {
+  const count = Math.ceil(files.length / SLICE_FILES_MAX)
+  const index = turn % count
+  return { files: files.toSorted().filter((_, at) => at % count === index), number: index + 1, count }
 }
 
 /** The files whose deep tests run in addition to the tier's. test-slice.mjs sets the variable. @param {NodeJS.ProcessEnv} env */

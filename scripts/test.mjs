@@ -2,14 +2,12 @@
 
 import { rmSync } from 'node:fs'
 import { commandFile, install, resultsFileOf, runNode } from './prepare.mjs'
-import { timesFileOf } from './test-durations.mjs'
 import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
 
 const [tier = 'quick', ...vitestArguments] = process.argv.slice(2)
 const hasFiles = vitestArguments.some((word) => !word.startsWith('-'))
 /** @type {NodeJS.ProcessEnv} */
 const env = { ...process.env, WALRUS_TEST_TIER: hasFiles ? undefined : tier, WALRUS_TEST_RESULTS: resultsFileOf(tier) }
-env['WALRUS_TEST_TIMES'] ??= timesFileOf(hasFiles && tier === 'quick' ? 'files' : tier)
 if (tier === 'toolchains') env['WALRUS_TOOLCHAINS'] = 'all'
 
 if (process.platform !== 'linux' && !hasFiles && tier !== 'quick') {

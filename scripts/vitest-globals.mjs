@@ -7,8 +7,8 @@ import { afterAll, beforeEach } from 'vitest'
 import { tierOfTest, tiersRun } from './test-tiers.mjs'
 import { watchFile } from './vitest-hangs.mjs'
 
-beforeEach(({ task: { file, fullTestName, tags = [] }, skip }) =>
-  skip(!tiersRun(file.name, process.env).includes(tierOfTest(file.name, fullTestName, tags)), 'in another tier'),
+beforeEach(({ task: { file, tags = [] }, skip }) =>
+  skip(!tiersRun(file.name, process.env).includes(tierOfTest(file.name, tags)), 'in another tier'),
 )
 
 watchFile()

@@ -5,7 +5,6 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { RESULTS_FILE, recordResult, resultsOf } from '../release/results.mjs'
 import { buildEarlier, ignorePrebuilt, LAST_RELEASE } from './earlier-build.mjs'
 import { hasVerdict, intervalOf, isTooSlow, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
 import { Subject } from './subjects.mjs'
@@ -32,7 +31,7 @@ const TURN_MS = 100
 
 const { values, positionals } = readOptions(
   `Compares this build's throughput with the last release's, in at most ${MINUTES_MAX} minutes. Exits with 1 if a workload's upper 99 % bound is below ${RATIO_MIN}.
-The verdict is recorded in ${RESULTS_FILE}, and stands until the measured code changes. With any argument, the run gates nothing.`,
+With any argument, the run gates nothing.`,
   {
     earlier: { type: 'string', help: 'a version, commit or built directory to compare with instead' },
     pairs: {
@@ -114,7 +113,7 @@ async function compare() {
     chosen,
     (place, names) => {
       pairs[place] = (pairs[place] ?? 0) + 1
-      // It names no workload, because that would show the verdict before it is recorded.
+      // It names no workload, because that would show the verdict before the run ends.
       process.stderr.write(`Measuring a pair, at ${minutesSoFar()} minutes\n`)
       return measurePair(builds, place, names, pairs[place] % 2 === 0)
     },
@@ -142,17 +141,8 @@ async function compare() {
   return { passed: slow.length === 0, report }
 }
 
-/** @returns {Promise<import('../release/results.mjs').Outcome>} */
-async function verdict() {
-  ignorePrebuilt()
-  const name = `bench:release against ${LAST_RELEASE}`
-  const recorded = (await resultsOf(root)).get(name)
-  if (recorded === undefined) return recordResult(root, name, compare)
-  const note = `This verdict is from ${recorded.at.slice(0, 10)}, and stands until the measured code changes.`
-  return { passed: recorded.passed, report: [...recorded.report, note] }
-}
-
 await prepare()
-const { passed, report } = await (isGate ? verdict() : compare())
-process.stdout.write(`${[...report, isGate ? `Commit ${RESULTS_FILE}.` : 'This run gates nothing.'].join('\n')}\n`)
+if (isGate) ignorePrebuilt()
+const { passed, report } = await compare()
+process.stdout.write(`${report.join('\n')}\n${isGate ? '' : 'This run gates nothing.\n'}`)
 if (isGate && !passed) process.exitCode = 1

@@ -34,16 +34,12 @@ export const [LAST_RELEASE] = Object.keys(RELEASES).slice(-1)
 /** @param {string} earlier a release's version, or a commit */
 export const commitOf = (earlier) => (Object.hasOwn(RELEASES, earlier) ? RELEASES[earlier] : earlier)
 
-/** The built checkout that the environment names, if any. @param {string} earlier @returns {string | undefined} */
-function prebuiltOf(earlier) {
-  const named = new Map(Object.entries(JSON.parse(process.env['WALRUS_RELEASE_BUILDS'] ?? '{}')))
-  return (earlier === LAST_RELEASE && process.env['WALRUS_EARLIER_BUILD']) || named.get(earlier)
-}
+/** The built checkout that the environment names, if any. @param {string} earlier */
+const prebuiltOf = (earlier) => (earlier === LAST_RELEASE ? process.env['WALRUS_EARLIER_BUILD'] : undefined)
 
-/** A recorded result names a release, so its run must not use whatever checkout the environment names instead. */
+/** A release is compared with the last one itself, and not with whatever checkout the environment names. */
 export function ignorePrebuilt() {
   delete process.env['WALRUS_EARLIER_BUILD']
-  delete process.env['WALRUS_RELEASE_BUILDS']
 }
 
 /** Whether `buildEarlier` has a source for it, which a shallow clone may lack. @param {string} earlier */
@@ -122,7 +118,3 @@ export function buildEarlier(earlier) {
   maybeChange(() => renameSync(partial, cached))
   return existsSync(cached) ? cached : directory
 }
-
-/** The value of `WALRUS_RELEASE_BUILDS`, in which tests find these releases. @param {string[]} versions */
-export const releaseBuilds = (versions) =>
-  JSON.stringify(Object.fromEntries([...new Set(versions)].map((version) => [version, buildEarlier(version)])))

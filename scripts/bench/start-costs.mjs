@@ -16,7 +16,7 @@ export function startCosts(build, name) {
   /** @param {string} start @param {NodeJS.ProcessEnv} env */
   const run = (start, env) =>
     execFileSync(process.execPath, argumentsOf(build, start, join(directory, 'data')), {
-      env: { ...process.env, ...env },
+      env: { ...process.env, NODE_COMPILE_CACHE: undefined, ...env },
     })
   try {
     if (name === 'walrus topics') run('the first inline append', {})

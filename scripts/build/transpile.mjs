@@ -10,7 +10,7 @@ const BUILD_INFO = '.tsbuildinfo'
 /** The time of the last change of any kind, because a file that is moved back keeps its old time of modification. @param {string} file */
 export const changedMs = (file) => statSync(file, { throwIfNoEntry: false })?.ctimeMs ?? 0
 
-/** For output, whose time of change also moves when release/product.mjs resets its access time. @param {string} file */
+/** For output, which a copy or a change of its mode must not make look newer. @param {string} file */
 const writtenMs = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 /** @param {string} folder */

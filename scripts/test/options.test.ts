@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { BUDGETS } from '../bench/hot-path-budgets.mjs'
 import { root } from '../prepare.mjs'
-import { filesOf, sliceableFiles } from '../test-tiers.mjs'
+import { filesOf, TOOLCHAINS } from '../test-tiers.mjs'
 
 const run = (script: string, ...args: string[]) => {
   const words = [join(root, 'scripts', script), ...args]
@@ -37,9 +37,9 @@ it("the deep tier's steps run every deep test once, and the nightly jobs run eve
       .stdout.trim()
       .split('\n')
   const folders = stepsOf('--only', 'tests').map((line) => line.split(' ').at(-1))
-  const filesOfSteps = folders.map((folder) => sliceableFiles().filter((file) => file.startsWith(`${folder}/`)))
+  const filesOfSteps = folders.map((folder) => filesOf('deep').filter((file) => file.startsWith(`${folder}/`)))
   expect(filesOfSteps).not.toContainEqual([])
-  expect([...filesOfSteps.flat(), 'scripts/test/toolchains.test.ts'].sort()).toEqual(filesOf('deep').sort())
+  expect([...filesOfSteps.flat(), TOOLCHAINS].sort()).toEqual(filesOf('deep').sort())
 
   const nightly = readFileSync(join(root, '.github/workflows/nightly.yml'), 'utf8')
   const parts = [...nightly.matchAll(/"--only ([\w,]+)/g)].map(([, names]) => names)

@@ -24,7 +24,7 @@ const DATA = 'test/released/90.9.0'
 const WRITER = `
   import fs from 'node:fs'
   const { WALRUS_RELEASE_FOLDER: folder, WRITER: how } = process.env
-  const names = ${JSON.stringify(fs.readdirSync(join(root, 'test/released/0.8.0')))}
+  const names = ${JSON.stringify([...fs.readdirSync(join(root, 'test/released/0.9.0')), 'rare-files.tar.gz'])}
   for (const name of names.slice(how === 'forgets' ? 1 : 0)) fs.writeFileSync(folder + '/' + name, String(Math.random()))
   if (how === 'fails') process.exit(1)
   if (how === 'hangs') setInterval(() => console.log('writing'), 10)`

@@ -1,21 +1,22 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
-import { RELEASES } from '../bench/earlier-build.mjs'
 import { packageFolders, root } from '../prepare.mjs'
-import { DURATIONS } from '../test-durations.mjs'
 import {
   DEEP_TAG,
   ENTRIES,
   filesOf,
+  LONG,
   matches,
   needOf,
-  releasesNeededBy,
+  partOfRotation,
+  rotatingFiles,
   simulationFiles,
   testFiles,
   tierOf,
   tierOfTest,
   tiersRun,
+  UNSLICED,
 } from '../test-tiers.mjs'
 
 const read = (file: string) => readFileSync(join(root, file), 'utf8')
@@ -45,20 +46,26 @@ test('tags stand only in test files, where the deep tier looks for them', () => 
   expect(sources.filter((file) => !file.endsWith('.test.ts') && DEEP_TAG.test(read(file)))).toEqual([])
 })
 
-test('no test of under a second is in the deep tier, unless it needs a tool that .ci/run cannot count on', () => {
-  const existing = new Set(testFiles())
-  const full = new Set(filesOf('full'))
-  const fast = Object.entries(DURATIONS.tests)
-    .filter(([file]) => existing.has(file) && needOf(file) === undefined)
-    .flatMap(([file, tests]) => Object.keys(tests).flatMap((name) => (tests[name] <= 1 ? [{ file, name }] : [])))
-  expect(fast.filter(({ file, name }) => tierOfTest(file, name, ['deep']) !== 'full' || !full.has(file))).toEqual([])
-})
-
-test('a new or renamed test is in a tier that loads its file', () => {
+test('every test is in a tier that loads its file', () => {
   const loaded = Object.fromEntries(Object.keys(ENTRIES).map((tier) => [tier, new Set(filesOf(tier))]))
   for (const file of testFiles())
     for (const tags of DEEP_TAG.test(read(file)) ? [[], ['deep']] : [[]])
-      expect(loaded[tierOfTest(file, 'a test without a duration', tags)].has(file), file).toBe(true)
+      expect(loaded[tierOfTest(file, tags)].has(file), file).toBe(true)
+})
+
+test('the lists of long files name only files of their tiers', () => {
+  const stale = (entries: string[], files: string[]) =>
+    entries.filter((entry) => !files.some((file) => matches(entry, file)))
+  expect([...stale(LONG, filesOf('full')), ...stale(UNSLICED, filesOf('deep'))]).toEqual([])
+})
+
+test.each([0, 1234])('the slices of consecutive commits are small, and have every file once: from turn %i', (first) => {
+  const files = rotatingFiles()
+  const { count } = partOfRotation(files, first)
+  const parts = Array.from({ length: count }, (_, commit) => partOfRotation(files, first + commit).files)
+  expect(parts.flat().sort()).toEqual(files.toSorted())
+  expect(parts.filter(({ length }) => length < 5 || length > 6)).toEqual([])
+  expect(partOfRotation(files.toReversed(), first).files).toEqual(parts[0])
 })
 
 test('a slice adds the deep tests of its own files to a run', () => {
@@ -71,17 +78,8 @@ test('a slice adds the deep tests of its own files to a run', () => {
 test('the files that need a release, a JVM or Go are listed as such', () => {
   const needsOf = (pattern: RegExp) =>
     new Set(testFiles().flatMap((file) => (pattern.test(read(file)) ? [needOf(file)] : [])))
-  expect(needsOf(/env\['WALRUS_EARLIER_BUILD'\]|\bbuiltRelease\(/)).toEqual(new Set(['builds of releases']))
+  expect(needsOf(/env\['WALRUS_EARLIER_BUILD'\]/)).toEqual(new Set(['a build of the last release']))
   expect(needsOf(/^import .*\b(java|franzGo|kafkaJars)\b.*kafka-clients/m)).toEqual(new Set(['a JVM or Go']))
-})
-
-test('a test names each release that it needs so that the deep tier builds it', () => {
-  expect(releasesNeededBy('test/released/queues.test.ts')).toEqual(['0.6.0'])
-  for (const file of sources) {
-    const versions = file.endsWith('.test.ts') ? releasesNeededBy(file) : []
-    expect(read(file).match(/\bbuiltRelease\(/g) ?? [], file).toHaveLength(versions.length)
-    expect(Object.keys(RELEASES), file).toEqual(expect.arrayContaining(versions))
-  }
 })
 
 test('no test is skipped unconditionally, or hides the others of its file', () => {
