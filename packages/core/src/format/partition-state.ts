@@ -31,7 +31,7 @@ export const STATE_NONE: Readonly<PartitionState> = { offsetFirst: 0, producersS
 
 /** A decoded state, with the slot that it was read from. */
 export interface PlacedState extends PartitionState {
-  /** Increases with each update. It is 0 in legacy files, which have a single slot. */
+  /** Increases with each update. */
   sequence: number
   slot: number
 }
@@ -108,17 +108,17 @@ function isFirst(sequence: number, slot: number): boolean {
 
 /** Returns the newest intact slot. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodePartitionState(bytes: Uint8Array, file: string): PlacedState {
+  if (bytes.length !== STATE_BYTES) throw corrupt(file)
   let newest: PlacedState | undefined
   for (let slot = 0; slot < 2; slot++) {
     const at = slot * SLOT_DISTANCE_BYTES
     const found = decodeSlot(bytes.subarray(at, at + STATE_SLOT_BYTES), slot, file)
     if (found === undefined) continue
-    // A two-slot file must have a sequence number, and a legacy single-slot file must not.
-    if ((bytes.length === STATE_BYTES) !== found.sequence > 0) throw corrupt(file)
+    if (found.sequence === 0) throw corrupt(file)
     if (newest === undefined || found.sequence > newest.sequence) newest = found
     else if (found.sequence === newest.sequence && isFirst(found.sequence, slot)) newest = found
   }
-  if (newest === undefined || (bytes.length !== STATE_BYTES && bytes.length !== STATE_SLOT_BYTES)) throw corrupt(file)
+  if (newest === undefined) throw corrupt(file)
   return newest
 }
 
@@ -133,7 +133,6 @@ const BETWEEN_SLOTS = new Uint8Array(SLOT_DISTANCE_BYTES - STATE_SLOT_BYTES)
 
 /** Whether a decodable file has two intact slots and zeroed padding. The padding is checked because an update would not repair it. */
 export function isStateIntact(bytes: Uint8Array, file: string): boolean {
-  if (bytes.length !== STATE_BYTES) return true
   for (let slot = 0; slot < 2; slot++) {
     const at = slot * SLOT_DISTANCE_BYTES
     if (decodeSlot(bytes.subarray(at, at + STATE_SLOT_BYTES), slot, file) === undefined) return false

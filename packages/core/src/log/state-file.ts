@@ -54,7 +54,7 @@ function placedState(
  */
 export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0): void {
   const placed = placedState(fs, directory)
-  if (placed !== undefined && placed.sequence > 0 && placed.isWhole) {
+  if (placed?.isWhole) {
     if (placed.offsetFirst > 0 || !placed.isEven) makeDurable(fs, directory)
     return
   }
@@ -124,7 +124,7 @@ export function writeState(fs: FileSystem, directory: string, change: Partial<Pa
   const state = { ...STATE_NONE, ...placed, ...change }
   // A truncation can move the first offset back, and producers may write from there on.
   state.producersSince = Math.min(state.producersSince, state.offsetFirst)
-  if (placed === undefined || placed.sequence === 0) {
+  if (placed === undefined) {
     publishState(fs, directory, state)
     return
   }
@@ -147,9 +147,9 @@ export function loadTicket(fs: FileSystem, directory: string): { ticket: number;
 /** Durably gives the partition a ticket. A failed write is not undone: a ticket that may be on the disk must stay visible. */
 export function writeTicket(fs: FileSystem, directory: string, ticket: number): void {
   const placed = placedState(fs, directory)
-  if (placed === undefined || placed.sequence === 0) {
+  if (placed === undefined) {
     const file = path.join(directory, STATE_FILE)
-    throw new WalrusError('SEGMENT_CORRUPT', `${file} is missing or outdated; the next open writes it`, { file })
+    throw new WalrusError('SEGMENT_CORRUPT', `${file} is missing; the next open writes it`, { file })
   }
   const update = updateState(placed, { ...placed, ticket })
   withStateFile(fs, directory, (file) => writeInPlace(file, { ...update, slotBefore: update.slot }))
@@ -158,7 +158,7 @@ export function writeTicket(fs: FileSystem, directory: string, ticket: number): 
 /** Durably removes the ticket from both slots, because earlier versions refuse the file if either has one. */
 export function clearTicket(fs: FileSystem, directory: string): void {
   const placed = placedState(fs, directory)
-  if (placed === undefined || placed.sequence === 0) return
+  if (placed === undefined) return
   const update = updateState(placed, { ...placed, ticket: 0 })
   withStateFile(fs, directory, (file) => {
     writeInPlace(file, update)
