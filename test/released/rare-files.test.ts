@@ -84,6 +84,17 @@ describe.each(RELEASES)('the ingests of release %s', (release) => {
   })
 })
 
+test('a file in which 0.9.0 replaced invalid bytes has its later damage rejected, in every run', async () => {
+  const folder = unpack('0.9.0', 'ingested')
+  const [dir, file] = [path.join(folder, 'data'), path.join(folder, 'damaged.log')]
+  for (const line of ['one', 'two']) {
+    fs.appendFileSync(file, `\xff\n${line}\n`, 'latin1')
+    const summary = await ingest({ dir, files: [file], topic: 'damaged.log', resume: true })
+    expect(summary).toMatchObject({ records: 1, rejected: 1, verified: true })
+  }
+  expect(await textsOf(dir, 'damaged.log')).toEqual(['東京', 'stray \ufffd', '大阪', 'one', 'two'])
+})
+
 describe.each(from('0.4.0'))('the files of release %s', (release) => {
   test("stubs are read from the bucket, and a 'store' topic keeps its durability", async () => {
     const folder = unpack(release, 'stubs')

@@ -1,8 +1,10 @@
 import fs from 'node:fs'
 import path from 'node:path'
+import { zstdCompressSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { type IngestOptions, ingest } from '#cluster/index.js'
 import { detectLayout } from '#ingest/detect/detect.js'
+import { INVALID_TEXT } from '#ingest/parse/chunk-text.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { valuesOf, walrus } from './support/walrus-command.js'
 
@@ -24,6 +26,8 @@ const tea = [
   { id: '2', name: 'Coffee' },
 ]
 const teaWith = (field: string, ...values: string[]) => tea.map((row, index) => ({ ...row, [field]: values[index] }))
+
+const UTF_16 = Buffer.from('\ufeffid,name\r\n1,Zoë\r\n', 'utf16le')
 
 const accepted: Accepted[] = [
   {
@@ -223,11 +227,34 @@ const accepted: Accepted[] = [
   {
     name: 'damaged-letter.csv',
     content: Buffer.concat([Buffer.from('id,name\n1,Zoë\n2,Jürg\n3,'), Buffer.from([0xc3]), Buffer.from('\n')]),
+    options: { encoding: 'utf-8' },
     values: [
       { id: '1', name: 'Zoë' },
       { id: '2', name: 'Jürg' },
     ],
-    rejects: [{ line: 4, reason: 'not valid UTF-8' }],
+    rejects: [{ line: 4, reason: INVALID_TEXT }],
+  },
+  {
+    name: 'damaged-sjis.txt',
+    content: Buffer.from('\x93\x8c\x8b\x9e\n\x93\x8c\x8b\n\x8b\x9e\n\x93', 'latin1'),
+    options: { encoding: 'shift_jis' },
+    values: ['東京', '京'],
+    rejects: [2, 4].map((line) => ({ line, reason: INVALID_TEXT })),
+  },
+  {
+    name: 'lone-surrogate.csv',
+    content: Buffer.from('\ufeffid,name\r\n1,Tea\r\n3,\ud83e\r\n2,Coffee\r\n', 'utf16le'),
+    options: { encoding: 'utf-16le' },
+    values: tea,
+    rejects: [{ line: 3, reason: INVALID_TEXT }],
+  },
+  { name: 'replacement-character.txt', content: 'a \ufffd\n', values: ['a \ufffd'] },
+  { name: 'hole-in-first-line.log', content: 'cut\0\0\0\0\0next\nlast\n', values: ['cut\0\0\0\0\0next', 'last'] },
+  {
+    name: 'stray-byte-first.ndjson',
+    content: Buffer.from('{"a":"\xff"}\n{"a":2}\n', 'latin1'),
+    values: ['{"a":2}'],
+    rejects: [{ line: 1, reason: INVALID_TEXT }],
   },
   {
     name: 'unnamed-last-column.csv',
@@ -422,9 +449,26 @@ const refused: Refused[] = [
     message: ['line 2', '--encoding windows-1252'],
   },
   {
-    name: 'windows-1252-far-behind.csv',
-    content: Buffer.from(`id,name\n${'1,Tea\n'.repeat(200_000)}2,Zoë\n`, 'latin1'),
-    message: ['line 200002', '--encoding windows-1252'],
+    name: 'windows-1252.ndjson',
+    content: Buffer.from('{"name":"Ada"}\n{"name":"Zoë"}\n{"name":"Jürg"}\n', 'latin1'),
+    message: ['is not UTF-8 (line 2)', '--encoding windows-1252', 'the option encoding'],
+  },
+  { name: 'one-line', content: Buffer.from('["Ada","Zoë"]', 'latin1'), message: ['is not UTF-8 (line 1)'] },
+  {
+    name: 'damaged-header.csv',
+    content: Buffer.from('id,\x93\x8c\x8b\n1,Tea\n', 'latin1'),
+    options: { encoding: 'shift_jis' },
+    message: ['invalid bytes in its header (line 1)', '--encoding', '--skip-lines 1 --columns'],
+  },
+  { name: 'utf16le.csv', content: UTF_16, message: ['is UTF-16LE', '--encoding utf-16le'] },
+  { name: 'utf16be.csv', content: Buffer.from(UTF_16).swap16(), message: ['is UTF-16BE', '--encoding utf-16be'] },
+  { name: 'as-utf16be.csv', content: UTF_16, options: { encoding: 'utf-16be' }, message: ['other byte order'] },
+  { name: 'as-latin1.csv', content: UTF_16, options: { encoding: 'latin1' }, message: ['--encoding utf-16le'] },
+  {
+    name: 'app.log.1.zst',
+    content: zstdCompressSync('a line\n'),
+    options: { resume: true },
+    message: ['is compressed with zstd: unpack it into a file'],
   },
   { name: 'utf16le-nobom.csv', content: Buffer.from('id,name\n1,Ada\n', 'utf16le'), message: ['--encoding utf-16le'] },
   {
@@ -435,11 +479,15 @@ const refused: Refused[] = [
   {
     name: 'orders.xlsx',
     content: fs.readFileSync(new URL('./files/orders.xlsx', import.meta.url)),
-    message: ['xlsx', 'CSV'],
+    message: ['is not text', 'spreadsheet', 'CSV'],
   },
   { name: 'json-keys.json', content: '{"id":1}\t{"kwh":2}\n{"id":2}\t{"kwh":3}\n', message: ['a key, a tab', '--key'] },
   { name: 'text-keys.ndjson', content: 'meter-1\t{"kwh":2}\nmeter-2\tnull\n', message: ['a key, a tab', 'jq -Rc'] },
-  { name: 'app.sqlite', content: `SQLite format 3\0${'\0'.repeat(100)}`, message: ['SQLite'] },
+  {
+    name: 'app.sqlite',
+    content: `SQLite format 3\0\x10${'\0\0\0\0\x01'.repeat(20)}`,
+    message: ['is not text', 'database'],
+  },
   {
     name: 'semicolon.csv',
     content: 'id;name\n1;Tea\n',
@@ -473,13 +521,33 @@ it('layout detection on an open pipe either gives the same result as on a file o
     const hints = { name, path: name, topic: 't', ...options } as Parameters<typeof detectLayout>[1]
     const bytes = Buffer.from(content as Uint8Array)
     const decide = (isLast: boolean) =>
-      detectLayout({ bytes, isEnd: isLast, isLast }, hints).catch(({ message }) => ({ text: message }))
+      Promise.try(detectLayout, { bytes, isEnd: isLast, isLast }, hints).catch(({ message }) => ({ text: message }))
     const whole = (await decide(true)) as { text: string }
     const first = await decide(false)
     expect(whole).toBeDefined()
     // The description can differ, because only the end of the input shows whether an object is the only value.
     if (first !== undefined) expect({ ...first, text: whole.text }, name).toEqual(whole)
   }
+})
+
+it('only the head of a file decides its encoding, even if it ends within a character', async () => {
+  const directory = temporaryDirectory()
+  const file = path.join(directory, 'far-behind.csv')
+  const rows = 3000
+  fs.writeFileSync(file, `id,name\n${`1,${'€'.repeat(32)}\n`.repeat(rows)}`)
+  fs.appendFileSync(file, '2,Zoë\n', 'latin1')
+  expect(await ingest({ files: [file], dir: path.join(directory, 'data'), durability: 'none' })).toMatchObject({
+    records: rows,
+    rejects: [{ line: rows + 2, reason: expect.stringContaining('--encoding') }],
+  })
+})
+
+it('a pipe whose first line has a stray byte waits for its next line', () => {
+  const hints = { name: '<stdin>', path: undefined, topic: 't' }
+  const layoutOf = (text: string) =>
+    detectLayout({ bytes: Buffer.from(text, 'latin1'), isEnd: false, isLast: false }, hints)
+  expect(layoutOf('caf\xe9\n')).toBeUndefined()
+  expect(layoutOf('caf\xe9\ntea\n')).toMatchObject({ format: 'lines' })
 })
 
 it('a line that is still being written is left to the next run', async () => {
@@ -497,11 +565,11 @@ it('a line that is still being written is left to the next run', async () => {
   }
 })
 
-it('a header of 100,000 columns is deduplicated in linear time', async () => {
+it('a header of 100,000 columns is deduplicated in linear time', () => {
   const columns = Array.from({ length: 100_000 }, (_, n) => `c${n % 50_000}`)
   const bytes = Buffer.from(`${columns.join(',')}\n${columns.map(() => 'x').join(',')}\n`)
   const hints = { name: 'wide.csv', path: 'wide.csv', topic: 'wide' }
-  const layout = await detectLayout({ bytes, isEnd: true, isLast: true }, hints)
+  const layout = detectLayout({ bytes, isEnd: true, isLast: true }, hints)
   expect(new Set(layout?.table?.columns).size).toBe(100_000)
 })
 

@@ -67,7 +67,7 @@ interface Stored {
 function asOldProgress({ files }: Stored): void {
   for (const file of files) {
     delete file.reportedBytes
-    for (const name of ['encoding', 'holeBytes', 'seams']) delete file.reading[name]
+    for (const name of ['encoding', 'holeBytes', 'seams', 'lenientTo']) delete file.reading[name]
   }
 }
 
@@ -78,6 +78,21 @@ describe('bytes that are not UTF-8', () => {
     const { add, run } = setUp({ resume })
     add('access.log', `${'GET /\n'.repeat(20)}GET /caf\xe9\nGET /\n`)
     expect(await run()).toMatchObject({ records: 21, rejects: [{ line: 21 }], verified: true })
+  })
+
+  it.each([true, false])("reject only their line if it is a new log's first (resume: %s)", async (resume) => {
+    const { add, run } = setUp({ resume })
+    add('access.log', 'GET /caf\xe9\nGET /\n')
+    expect(await run()).toMatchObject({ records: 1, rejects: [{ line: 1 }], verified: true })
+  })
+
+  it('reject only their line if they are invalid in the named encoding, in every run', async () => {
+    const { add, run, values } = setUp({ encoding: 'shift_jis' })
+    for (const line of ['one', 'two', 'three']) {
+      add('app.log', `cut \x93\n${line}\n`)
+      expect(await run()).toMatchObject({ records: 1, rejected: 1, verified: true })
+    }
+    expect(await values()).toEqual(['one', 'two', 'three'])
   })
 
   it('refuse an unknown file if they are common, but never a log that earlier runs have read', async () => {

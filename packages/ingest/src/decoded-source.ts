@@ -3,16 +3,26 @@ import { type InputSource, PeekingSource } from './peeking-source.js'
 /** How many bytes are transcoded at a time. */
 const DECODED_BYTES = 64 * 1024
 
-/** Converts text from another encoding to UTF-8. */
+const REPLACEMENT = Buffer.from('\ufffd')
+/** A byte that never occurs in UTF-8. */
+const INVALID_BYTE = 0xff
+
+/**
+ * Converts text from another encoding to UTF-8. Each replacement character becomes invalid UTF-8 of the same length, so that the parsers
+ * reject its record, and chunks end where they would with the character.
+ */
 export class DecodedSource extends PeekingSource {
   readonly #source: InputSource
   readonly #decoder: InstanceType<typeof TextDecoder>
   readonly #encoded = new Uint8Array(DECODED_BYTES)
   #text: Buffer = Buffer.alloc(0)
   #isEnd = false
+  #lenientBytes: number
 
-  constructor(source: InputSource, encoding: string) {
+  /** The first `lenientBytes` of the source keep their replacement characters. */
+  constructor(source: InputSource, encoding: string, lenientBytes: number) {
     super()
+    this.#lenientBytes = lenientBytes
     this.#source = source
     this.#decoder = new TextDecoder(encoding)
   }
@@ -27,9 +37,14 @@ export class DecodedSource extends PeekingSource {
 
   protected override async readMore(space: Uint8Array): Promise<number> {
     while (this.#text.length === 0 && !this.#isEnd) {
-      const bytesRead = await this.#source.read(this.#encoded)
+      const lenientBytes = this.#lenientBytes
+      const bytesRead = await this.#source.read(this.#encoded.subarray(0, lenientBytes || undefined))
       this.#isEnd = bytesRead === 0
-      this.#text = Buffer.from(this.#decoder.decode(this.#encoded.subarray(0, bytesRead), { stream: !this.#isEnd }))
+      // The lenient bytes were once the whole file, so a character that they leave incomplete is replaced with them.
+      const stream = !this.#isEnd && bytesRead !== lenientBytes
+      this.#text = Buffer.from(this.#decoder.decode(this.#encoded.subarray(0, bytesRead), { stream }))
+      if (lenientBytes > 0) this.#lenientBytes -= bytesRead
+      else invalidateReplacements(this.#text)
     }
     const bytesRead = this.#text.copy(space)
     this.#text = this.#text.subarray(bytesRead)
@@ -39,4 +54,9 @@ export class DecodedSource extends PeekingSource {
   override close(): Promise<void> {
     return this.#source.close()
   }
+}
+
+function invalidateReplacements(text: Buffer): void {
+  for (let at = text.indexOf(REPLACEMENT); at !== -1; at = text.indexOf(REPLACEMENT, at))
+    text.fill(INVALID_BYTE, at, at + REPLACEMENT.length)
 }

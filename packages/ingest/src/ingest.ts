@@ -153,6 +153,7 @@ async function ingestInputs(
           format: options.format ?? before?.format,
           quote: options.quote ?? before?.quote,
           isKnown: before !== undefined,
+          isBegun: before?.isBegun,
         },
         hooks.signal,
       )

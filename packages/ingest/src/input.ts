@@ -20,6 +20,8 @@ export interface Input {
   inode: number | undefined
   /** The text encoding. If undefined, the input must look like UTF-8. */
   encoding: string | undefined
+  /** Up to this position, an earlier version has stored invalid bytes as U+FFFD, so their records still count. Unused for UTF-8. */
+  lenientTo?: number | undefined
   /** The number of NUL bytes at the start, which are not read. `copytruncate` leaves them if the writer keeps its position. */
   holeBytes?: number | undefined
   /** Set by `openInput` for a file that is not compressed. */

@@ -1,6 +1,5 @@
 import { isWalrusError } from '@walrus-log/core'
 import { detectLayout } from './detect/detect.js'
-import { checkNonAscii } from './detect/encoding.js'
 import type { Hints } from './detect/hints.js'
 import type { OpenInput } from './feed/feeder.js'
 import { WAITING_NOTE, wholeLinesBytes } from './feed/last-line.js'
@@ -55,8 +54,6 @@ async function detected(input: Input, settings: OpenSettings, signal: AbortSigna
   const { name, path, sizeBytes, gzipBytes, encoding, holeBytes = 0, aliases = [] } = input
   const hints: Hints = { ...settings, name, path: path ?? undefined, encoding }
   const isFile = path !== null && sizeBytes !== null
-  // Check the encoding first, because later error messages quote the text.
-  if (isFile && encoding === undefined) await checkNonAscii(input, hints)
   const source = await openSource(input, signal)
   let layout: Layout | undefined
   try {
@@ -64,7 +61,7 @@ async function detected(input: Input, settings: OpenSettings, signal: AbortSigna
       const { bytes, isEnd } = await source.peek(bytesMax)
       const isLast = isEnd || bytes.length >= HEAD_BYTES
       // A pipe may stall for a long time, so try with the bytes so far. For a file, wait for the full head.
-      if (isLast || !isFile) layout = await detectLayout({ bytes, isEnd, isLast }, hints)
+      if (isLast || !isFile) layout = detectLayout({ bytes, isEnd, isLast }, hints)
       if (bytes.length === bytesMax) bytesMax *= 2
       if (bytesMax > HEAD_BYTES_MAX)
         throw invalid('files', `${name} has no complete header in its first ${bytes.length} bytes; nothing was written`)

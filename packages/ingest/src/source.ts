@@ -12,8 +12,15 @@ import { openStream, StreamSource } from './stream-source.js'
 
 export async function openSource(input: Input, signal: AbortSignal | undefined): Promise<InputSource> {
   const source = await openBytes(input, signal)
-  const text = encodingOf(input) === 'utf-8' ? source : new DecodedSource(source, encodingOf(input))
+  const encoding = encodingOf(input)
+  const text = encoding === 'utf-8' ? source : new DecodedSource(source, encoding, lenientBytesOf(input))
   return input.sizeBytes === null ? new HolelessSource(text) : text
+}
+
+/** How many bytes `openBytes` returns before the position `lenientTo`. */
+function lenientBytesOf({ lenientTo = 0, holeBytes = 0, seams = [] }: Input): number {
+  const before = seams.filter(({ position }) => position < lenientTo)
+  return before.reduce((sum, { bytes }) => sum + bytes.length, Math.max(lenientTo - holeBytes, 0))
 }
 
 /** Like `openSource`, but without converting the encoding. */

@@ -39,19 +39,19 @@ describe('a table below text that may be data or a header is refused, and read w
     ['a comment with commas', ['# Rain, in mm, by month', '#Month;Rain', '1;2,5', '2;3,5'], 1, '#Month'],
     ['comments, with a single column', [...NOTES, '# Rain', '2.5', '3.5'], 3, '# Rain'],
     ['comments with another mark', ['% Rain', '% by month', '% in mm', '%Month|Rain', '1|2.5'], 3, '%Month'],
-  ])('%s', async (_name, lines, skipLines, column) => {
+  ])('%s', (_name, lines, skipLines, column) => {
     for (const given of [lines, lines.map((line) => `${line}\r`)]) {
-      await expect(layoutOf(given)).rejects.toThrow(`use it as the header with --skip-lines ${skipLines},`)
-      expect((await layoutOf(given, { skipLines }))!.table!.columns[0]).toBe(column)
+      expect(() => layoutOf(given)).toThrow(`use it as the header with --skip-lines ${skipLines},`)
+      expect(layoutOf(given, { skipLines })!.table!.columns[0]).toBe(column)
     }
   })
 
-  it('comments, without any header', async () => {
-    await expect(layoutOf([...NOTES, '1;2.5', '2;3.5'])).rejects.toThrow('--skip-lines 3 --columns name1,name2;')
+  it('comments, without any header', () => {
+    expect(() => layoutOf([...NOTES, '1;2.5', '2;3.5'])).toThrow('--skip-lines 3 --columns name1,name2;')
   })
 
-  it('and detection waits while it has seen only comments', async () => {
-    expect(await layoutOf(NOTES, {}, false)).toBeUndefined()
+  it('and detection waits while it has seen only comments', () => {
+    expect(layoutOf(NOTES, {}, false)).toBeUndefined()
   })
 })
 
@@ -68,7 +68,7 @@ describe('the first line is still the header', () => {
     ],
     ['if a short row lacks its numbers', ['Year,Month,Rain,Remark', '2024,1,2.5,new', 'n/a,n/a,n/a', ...RAIN]],
     ['above a narrower summary', ['Year,Month,Rain', ...RAIN, '', 'Sum,Mean', '88,11']],
-  ])('%s', async (_name, lines) => {
-    expect((await layoutOf(lines))!.table!.columns).toEqual(lines[0].split(','))
+  ])('%s', (_name, lines) => {
+    expect(layoutOf(lines)!.table!.columns).toEqual(lines[0].split(','))
   })
 })

@@ -17,7 +17,7 @@ describe('an invalid line', () => {
       expect(values).toEqual(['{"a":1}', '2', 'null'])
       expect(rejects).toEqual([
         { line: 2, reason: expect.stringMatching(/^not JSON: /) },
-        { line: 4, reason: 'not valid UTF-8' },
+        { line: 4, reason: expect.stringContaining('not valid UTF-8') },
       ])
     }
   })
@@ -25,7 +25,7 @@ describe('an invalid line', () => {
   it('is rejected in plain text input if it is not UTF-8', () => {
     const { values, rejects } = cutAndParse(bytes('é\n', notUtf8, '\nok'), { format: 'lines', chunkBytes: 1000 })
     expect(values).toEqual(['é', 'ok'])
-    expect(rejects).toEqual([{ line: 2, reason: 'not valid UTF-8' }])
+    expect(rejects).toEqual([{ line: 2, reason: expect.stringContaining('not valid UTF-8') }])
   })
 })
 
@@ -38,7 +38,7 @@ describe('an invalid CSV row', () => {
       expect(values).toEqual(rows)
       expect(rejects).toEqual([
         { line: 3, reason: '3 columns, the header has 2' },
-        { line: 4, reason: 'not valid UTF-8' },
+        { line: 4, reason: expect.stringContaining('not valid UTF-8') },
         { line: 7, reason: '3 columns, the header has 2' },
         { line: 9, reason: 'a quoted field is not closed' },
       ])

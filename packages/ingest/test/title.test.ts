@@ -32,27 +32,27 @@ describe('the only table is read, and the lines above it are named', () => {
     ['comments above words', ['# Towns', '#'], ['Town;County', 'Ely;Cambs']],
     ['a title above words', ['Contacts'], PEOPLE],
     ['a title, with a total below the table', ['Statement', ''], [...PAYMENTS, '', 'Total,,72.00']],
-  ])('%s', async (_name, title, table) => {
+  ])('%s', (_name, title, table) => {
     for (const end of ['', '\r']) {
       const lines = [...title, ...table].map((line) => line + end)
-      const { notes, ...layout } = (await layoutOf(lines))!
-      expect({ ...layout, notes: [] }).toEqual(await layoutOf(lines, { skipLines: title.length }))
-      expect(layout.table).toEqual((await layoutOf(table))!.table)
+      const { notes, ...layout } = layoutOf(lines)!
+      expect({ ...layout, notes: [] }).toEqual(layoutOf(lines, { skipLines: title.length }))
+      expect(layout.table).toEqual(layoutOf(table)!.table)
       const which = title.length === 1 ? 'line 1' : `lines 1 to ${title.length}`
       expect(notes).toEqual([expect.stringContaining(`skipped ${which} above the header ("`)])
     }
   })
 
-  it('by their first words', async () => {
-    const { notes } = (await layoutOf(['sep=,', 'Statement,,,', ',,,', 'Account,12', 'Ann', 'Ely', '', ...PAYMENTS]))!
+  it('by their first words', () => {
+    const { notes } = layoutOf(['sep=,', 'Statement,,,', ',,,', 'Account,12', 'Ann', 'Ely', '', ...PAYMENTS])!
     expect(notes).toEqual([
       'skipped lines 2 to 7 above the header ("Statement", "Account,12", "Ann", and 1 more); to choose another header, use --skip-lines',
     ])
   })
 
-  it('once a stream has delivered its first row', async () => {
-    expect(await layoutOf(['Statement', '', PAYMENTS[0]], {}, false)).toBeUndefined()
-    expect(await layoutOf(['Statement', '', ...PAYMENTS.slice(0, 2)], {}, false)).toMatchObject({ headBytes: 36 })
+  it('once a stream has delivered its first row', () => {
+    expect(layoutOf(['Statement', '', PAYMENTS[0]], {}, false)).toBeUndefined()
+    expect(layoutOf(['Statement', '', ...PAYMENTS.slice(0, 2)], {}, false)).toMatchObject({ headBytes: 36 })
   })
 })
 
@@ -70,15 +70,15 @@ describe('lines that may be data are not skipped', () => {
     ['a single column with commas', ['Address', 'High St, Ely, Cambs', 'Low St, Hull, Yorks']],
     ['a table in a Markdown fence', ['```csv', ...PAYMENTS, '```']],
     ['a title above rows without a header', ['Statement', '', ...PAYMENTS.slice(1)]],
-  ])('%s is refused', async (_name, lines) => {
-    await expect(layoutOf(lines)).rejects.toThrow(/--skip-lines \d.*nothing was written/)
+  ])('%s is refused', (_name, lines) => {
+    expect(() => layoutOf(lines)).toThrow(/--skip-lines \d.*nothing was written/)
   })
 
   it.each<[string, string[]]>([
     ['semicolons in a column', ['Id,Tags', '1,a;b', '2,c;3', '3', '4,d;4']],
     ['an unnamed last column', ['Name,Town,', '', 'Ann,Ely,late', 'Bob,Hull,late']],
     ['a header in a comment', ['#Name,Town', 'Ann,Ely', 'Bob,Hull']],
-  ])('line 1 stays the header with %s', async (_name, lines) => {
-    expect(await layoutOf(lines)).toMatchObject({ headBytes: lines[0].length + 1, notes: [] })
+  ])('line 1 stays the header with %s', (_name, lines) => {
+    expect(layoutOf(lines)).toMatchObject({ headBytes: lines[0].length + 1, notes: [] })
   })
 })

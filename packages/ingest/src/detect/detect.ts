@@ -4,7 +4,7 @@ import { type Format, formatOfName } from '../format.js'
 import type { Layout } from '../layout.js'
 import { invalid } from '../options.js'
 import { logOf } from '../rotation.js'
-import { problemOf } from './encoding.js'
+import { isText } from './encoding.js'
 import { exportLayout } from './export.js'
 import {
   beginsWithValue,
@@ -29,9 +29,9 @@ const TEXT_SHOWN_MAX = 60
  * Detects an input's layout from its first bytes, or returns undefined if it needs more. All readers of the input use this result. Throws
  * `INVALID_ARGUMENT` if the input is unreadable or ambiguous.
  */
-export async function detectLayout(head: InputHead, hints: Hints): Promise<Layout | undefined> {
-  const problem = await problemOf(head, hints)
-  if (problem !== undefined) throw invalid('files', `${hints.name} ${problem}; nothing was written`)
+export function detectLayout(head: InputHead, hints: Hints): Layout | undefined {
+  // Check the encoding first, because later error messages quote the text.
+  if (!isText(head, hints)) return undefined
   const isMarked = head.bytes.indexOf(BYTE_ORDER_MARK) === 0
   const bytes = withoutEndMark(isMarked ? head.bytes.subarray(BYTE_ORDER_MARK.length) : head.bytes, head.isEnd)
   const isOldMac = hasReturnsOnly(bytes)

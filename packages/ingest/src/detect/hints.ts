@@ -20,6 +20,8 @@ export interface Hints {
   resume?: boolean
   /** Earlier runs have read this log in `format`. */
   isKnown?: boolean
+  /** Earlier runs have stored records of this very file. */
+  isBegun?: boolean | undefined
 }
 
 /** The beginning of an input. */

@@ -1,9 +1,11 @@
 // Detects the layout of a CSV file: separator, quoting, header and column names.
 
+import { isUtf8 } from 'node:buffer'
 import { countNewlines, NEWLINE } from '../boundaries/boundaries.js'
 import { type Layout, type Quoting, RULES, separatorText } from '../layout.js'
 import { listed } from '../listed.js'
 import { invalid } from '../options.js'
+import { encodingAdvice } from './encoding.js'
 import { checkComments, findHeader } from './header.js'
 import type { Hints, InputHead } from './hints.js'
 import { pipeCommand } from './pipe-command.js'
@@ -58,6 +60,14 @@ export function tableLayout(head: InputHead, hints: Hints): Layout | undefined {
     throw invalid(
       'files',
       `${hints.name}: ${what}: close it, or treat quotes as ordinary characters with --quote none; nothing was written`,
+    )
+  }
+  // Every record would have the damaged names. A table that earlier runs have read keeps them.
+  if (header && !hints.isBegun && !isUtf8(bytes.subarray(afterLines(bytes, 0, header.line), header.end))) {
+    const todo = `${encodingAdvice('windows-1252')}, or name the columns with --skip-lines ${header.line + 1} --columns …`
+    throw invalid(
+      'files',
+      `${hints.name} has invalid bytes in its header (line ${header.line + 1}): ${todo}; nothing was written`,
     )
   }
   const notes = from > top ? [titleNote(bytes, top, from)] : []

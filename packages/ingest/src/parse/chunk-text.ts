@@ -1,5 +1,8 @@
 import { isAscii, isUtf8 } from 'node:buffer'
 
+/** Why a record that fails `isValid` is rejected. `DecodedSource` turns the invalid bytes of other encodings into invalid UTF-8. */
+export const INVALID_TEXT = 'not valid UTF-8, or not valid in the given --encoding'
+
 /** The text of a chunk. The encoding is checked once for the whole chunk, and per record only if that check fails. */
 export class ChunkText {
   readonly bytes: Buffer

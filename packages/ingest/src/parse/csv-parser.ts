@@ -1,7 +1,7 @@
 import { CsvError } from 'csv-parse'
 import { cellsOf, hasOpenQuote, isBlank, isBlankRow, rowSpans } from '../detect/rows.js'
 import { RULES, type Table } from '../layout.js'
-import type { ChunkText } from './chunk-text.js'
+import { type ChunkText, INVALID_TEXT } from './chunk-text.js'
 import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
 
@@ -24,7 +24,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
     const start = spans[from * 2]
     let rows: string[][]
     try {
-      if (!text.isValid(start, spans[to * 2 - 1])) throw new Error('not valid UTF-8')
+      if (!text.isValid(start, spans[to * 2 - 1])) throw new Error(INVALID_TEXT)
       rows = cellsOf(text.bytes.subarray(start, spans[to * 2 - 1]), to - from, table)
     } catch (error) {
       if (to - from === 1) {

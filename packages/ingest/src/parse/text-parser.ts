@@ -1,10 +1,8 @@
 import { CARRIAGE_RETURN, countNewlines, isSpace, NEWLINE, skipSpace } from '../boundaries/boundaries.js'
-import type { ChunkText } from './chunk-text.js'
+import { type ChunkText, INVALID_TEXT } from './chunk-text.js'
 import { keyOf } from './key.js'
 import type { ParsedRecord } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
-
-const NOT_UTF8 = 'not valid UTF-8'
 
 /** Yields one value per line, without surrounding white space. Skips blank lines. */
 export function* parseJsonLines(
@@ -47,7 +45,7 @@ export function* parseLines(text: ChunkText, rejects: ChunkRejects): Generator<P
       continue
     }
     if (!text.isValid(start, end)) {
-      rejects.add(bytes, start, NOT_UTF8)
+      rejects.add(bytes, start, INVALID_TEXT)
       continue
     }
     record.value = view(bytes, start, end)
@@ -80,7 +78,7 @@ function setJson(
     return false
   }
   if (!text.isValid(start, end)) {
-    rejects.add(bytes, start, NOT_UTF8)
+    rejects.add(bytes, start, INVALID_TEXT)
     return false
   }
   const json = text.text(start, end)

@@ -14,7 +14,10 @@ import type { SourceFile, SplitSettings } from './ingested-files.js'
 import { changed } from './recognition.js'
 
 /** Opens a file and detects its layout. `before` is what an earlier run used; the run's own options take precedence. */
-export type Open = (input: Input, before?: { format: Format; quote?: 'double' | undefined }) => Promise<OpenInput>
+export type Open = (
+  input: Input,
+  before?: { format: Format; quote?: 'double' | undefined; isBegun?: boolean },
+) => Promise<OpenInput>
 
 /** A longer line is not repeated at a seam. */
 const SEAM_BYTES_MAX = 1024 * 1024
@@ -43,15 +46,15 @@ export async function knownInput(
   key: string | undefined,
   open: Open,
 ): Promise<OpenInput> {
-  const { format, quote, holeBytes = 0 } = source.reading
+  const { format, quote, holeBytes = 0, lenientTo = source.bytes } = source.reading
   const encoding = await encodingFor(opened, source)
-  let input = opened
+  let input: OpenInput = { ...opened, lenientTo }
   // After a rename, the extension may suggest a different format.
   const isOther = format !== input.layout.format || holeBytes !== (input.holeBytes ?? 0)
   if (input.refusal || isOther || encodingOf({ encoding }) !== encodingOf(input)) {
     input = await open(
       { ...unopened(input), encoding, holeBytes },
-      { format, quote: quote === 'around' ? 'double' : undefined },
+      { format, quote: quote === 'around' ? 'double' : undefined, isBegun: true },
     )
   }
   if (opened.encoding !== undefined && encodingOf(opened) !== encodingOf(input)) {
@@ -92,7 +95,7 @@ async function encodingFor(input: OpenInput, entry: SourceFile): Promise<string 
 }
 
 export function readingOf(input: OpenInput, key: string | undefined): SplitSettings {
-  const { holeBytes = 0, seams = [] } = input
+  const { holeBytes = 0, seams = [], lenientTo = 0 } = input
   const { format, table, headBytes, list, isOldMac } = input.layout
   const { separator = ',', quote = 'around', isSpaced = false, rules = RULES.latest } = table ?? {}
   return {
@@ -109,6 +112,7 @@ export function readingOf(input: OpenInput, key: string | undefined): SplitSetti
     encoding: encodingOf(input),
     holeBytes,
     seams: seams.map(({ position }) => position),
+    ...(encodingOf(input) !== 'utf-8' && { lenientTo }),
   }
 }
 

@@ -28,6 +28,8 @@ export interface SplitSettings extends Pick<Table, 'quote' | 'isSpaced' | 'rules
   holeBytes?: number
   /** The positions of the file's seams; see `Seam`. */
   seams?: number[]
+  /** See `Input`. Missing for UTF-8, and in entries up to 0.9.0, which were lenient throughout. */
+  lenientTo?: number
 }
 
 /** Identifies a file regardless of its name. */
