@@ -1,13 +1,13 @@
 import { X509Certificate } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
-import picocolors from 'picocolors'
 import { describe, expect, it } from 'vitest'
 import { caKeyOf, makeSecret } from '#cluster/security/secret.js'
 import type { NodeSecurityStatus } from '#cluster/security/status.js'
 import { makeToken } from '#cluster/security/token.js'
 import { securityLines } from '#command/cluster/security-text.js'
 import { parseLifetime } from '#command/options/option-values.js'
+import { createColours } from '#command/output/output.js'
 import { forgetAuth } from '#command/text-protocol/repl.js'
 import { reservePort } from '../../cluster/test/support/ports.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
@@ -132,7 +132,7 @@ it('the status reports exposed nodes, plain clients, differing keys and expiring
     node(2, { keyIds: ['k2', 'k1'], certificateExpiresMs: 3 * DAY_MS }),
     node(3, { certificateExpiresMs: -1 }),
   ]
-  const output = { colours: picocolors.createColors(false), columns: undefined }
+  const output = { colours: createColours(false), columns: undefined }
   expect(securityLines({ nodes, security: 'migrating' }, 0, output)).toEqual([
     expect.stringMatching(/^security: migrating/),
     expect.stringMatching(/1 │ TLS and plain │ k1 +│ +10\.0\.0\.7 \(2\).*\n.*2 │ TLS +│ k2 k1/),

@@ -1,9 +1,9 @@
 import { stripVTControlCharacters } from 'node:util'
-import picocolors from 'picocolors'
 import { describe, expect, it } from 'vitest'
+import { createColours } from '#command/output/output.js'
 import { renderTable } from '#command/output/table.js'
 
-const colours = picocolors.createColors(true)
+const colours = createColours(true)
 const HEAD = ['topic', 'partition', 'first offset', 'next offset', 'records', 'bytes', 'stored', 'segments']
 const rowOf = (topic: string): string[] => [
   topic,

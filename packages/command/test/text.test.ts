@@ -1,7 +1,7 @@
-import picocolors from 'picocolors'
 import { describe, expect, it } from 'vitest'
 import type { IngestSummary } from '#cluster/index.js'
 import { parseDurability, parseFrom, parseSeconds } from '#command/options/option-values.js'
+import { createColours } from '#command/output/output.js'
 import { progressText } from '#command/output/progress-reporter.js'
 import { recordAsJson, recordAsLine, valueAsText } from '#command/output/record-text.js'
 import { outcomeLines } from '#command/records/ingest-text.js'
@@ -55,7 +55,7 @@ describe('an interrupted ingest', () => {
     [null, 'nothing read'],
   ])('reports how far it has read (position: %j)', (position, expected) => {
     const summary = { records: 1, rejected: 0, rejects: [], verifyProblems: [], interrupted: true, position }
-    const lines = outcomeLines(summary as unknown as IngestSummary, { verify: true }, picocolors.createColors(false))
+    const lines = outcomeLines(summary as unknown as IngestSummary, { verify: true }, createColours(false))
     expect(lines.at(-1)).toBe(`interrupted: 1 record acknowledged; ${expected}`)
   })
 })

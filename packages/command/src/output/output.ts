@@ -2,10 +2,16 @@
 
 import fs from 'node:fs'
 import type { WriteStream } from 'node:tty'
+import { styleText } from 'node:util'
 import { printableLines } from '@walrus-log/core'
-import picocolors from 'picocolors'
 
-export type Colours = ReturnType<typeof picocolors.createColors>
+export type Colours = Record<'bold' | 'red' | 'green' | 'yellow', (text: string) => string>
+
+export function createColours(isOn: boolean): Colours {
+  const styled = (style: keyof Colours) => (text: string) =>
+    isOn ? styleText(style, text, { validateStream: false }) : text
+  return { bold: styled('bold'), red: styled('red'), green: styled('green'), yellow: styled('yellow') }
+}
 
 /** The escape sequences for bold, red, green and yellow, and their resets. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these sequences begin with ESC.
@@ -25,6 +31,7 @@ export class Output {
   readonly #stream: NodeJS.WriteStream
   /** The descriptor, if the stream is a file. Writes bypass Node's stream, which treats a partial write to a full disk as success. */
   readonly #file: number | undefined
+  readonly #hasColours: boolean
   readonly colours: Colours
   /** The error is saved here, because Node's standard streams clear it after emitting it. */
   #error: NodeJS.ErrnoException | undefined
@@ -35,7 +42,8 @@ export class Output {
     this.#stream = stream
     const { fd } = stream as { fd?: number }
     if (fd !== undefined && isFile(fd)) this.#file = fd
-    this.colours = picocolors.createColors(stream.isTTY === true && !env['NO_COLOR'] && env['TERM'] !== 'dumb')
+    this.#hasColours = stream.isTTY === true && !env['NO_COLOR'] && env['TERM'] !== 'dumb'
+    this.colours = createColours(this.#hasColours)
     stream.on('error', (error) => {
       this.#error = error
       this.#wake()
@@ -82,7 +90,7 @@ export class Output {
   }
 
   #printable(text: string): string {
-    if (!this.colours.isColorSupported) return printableLines(text)
+    if (!this.#hasColours) return printableLines(text)
     return text
       .split(OWN_COLOURS)
       .map((part, index) => (index % 2 === 0 ? printableLines(part) : part))
