@@ -11,8 +11,6 @@ export default async function setup(project) {
   // A test that reads the published types builds them itself. The long tiers do so first, so that no test waits for them.
   await prepare({ withTypes: !['', 'quick'].includes(process.env['WALRUS_TEST_TIER'] ?? '') })
   project.onTestsRerun(() => prepare())
-  // If this variable is set, Node 20 reads all certificates at startup, which triples the startup time. No test needs them.
-  delete process.env['NODE_EXTRA_CA_CERTS']
   // No test may use the user's AWS credentials, or request any from a cloud metadata service.
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'

@@ -135,7 +135,7 @@ function run(files: Map<string, string>, store?: TestStore): Promise<{ stdout: s
     AWS_SECRET_ACCESS_KEY: store?.credentials.secretAccessKey,
   }
   const hasKafkaJs = [...files.values()].some((code) => code.includes("from 'kafkajs'"))
-  // KafkaJS gives `setTimeout` a negative delay, of which newer versions of Node warn.
+  // KafkaJS gives `setTimeout` a negative delay, of which Node warns.
   const flags = hasKafkaJs ? ['--disable-warning=TimeoutNegativeWarning'] : []
   const running = promisify(execFile)(process.execPath, [...flags, MAIN], { cwd, env })
   onTestFinished(() => void running.child.kill('SIGKILL'))

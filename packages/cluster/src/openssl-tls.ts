@@ -98,7 +98,7 @@ function tieToTcp(socket: TLSSocket, tcp: Socket): void {
   tcp.prependOnceListener('close', () => {
     isTcpClosed = true
   })
-  // Node 20 and 24 crash with a segmentation fault if a TLS socket with a write in flight is torn down while its TCP socket is closing.
+  // Node 26.15 crashes with a segmentation fault if a TLS socket with a write in flight is torn down while its TCP socket is closing.
   const destroy = socket._destroy.bind(socket)
   socket._destroy = (error, callback) => {
     if (tcp.destroyed && !isTcpClosed) tcp.once('close', () => destroy(error, callback))

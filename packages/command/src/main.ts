@@ -10,21 +10,18 @@ import path from 'node:path'
 const FREE_BYTES_MIN = 64 * 1024 * 1024
 
 /**
- * Turns on Node's cache of compiled code, which exists from Node 22.8 on. `NODE_COMPILE_CACHE` and `NODE_DISABLE_COMPILE_CACHE` take
- * precedence. Node runs what it finds in the cache, so its default in the shared temporary folder is avoided, and so is another user's
- * folder, as under `sudo -E`.
+ * Turns on Node's cache of compiled code. `NODE_COMPILE_CACHE` and `NODE_DISABLE_COMPILE_CACHE` take precedence. Node runs what it finds
+ * in the cache, so its default in the shared temporary folder is avoided, and so is another user's folder, as under `sudo -E`.
  */
 function enableCompileCache(): void {
-  const { enableCompileCache: enable } = module as { enableCompileCache?: (directory: string) => unknown }
-  if (enable === undefined) return
   try {
     const named = process.env['XDG_CACHE_HOME']
     const isNamed = named !== undefined && path.isAbsolute(named)
     const own = isNamed ? named : homedir()
     if (process.geteuid !== undefined && statSync(own).uid !== process.geteuid()) return
-    const { bavail, bsize } = statfsSync(own)
-    if (bavail * bsize < FREE_BYTES_MIN) return
-    enable(path.join(own, isNamed ? '' : '.cache', 'walrus-log', 'compile-cache'))
+    const { bavail, frsize } = statfsSync(own)
+    if (bavail * frsize < FREE_BYTES_MIN) return
+    module.enableCompileCache(path.join(own, isNamed ? '' : '.cache', 'walrus-log', 'compile-cache'))
   } catch {
     // A user without a home folder gets no cache.
   }

@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
-import module from 'node:module'
 import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
@@ -17,15 +16,14 @@ function cachesIn(folder: string, env: NodeJS.ProcessEnv): boolean {
 }
 
 describe.skipIf(process.platform === 'win32')('the compile cache', () => {
-  test("is in the user's cache folder, if Node has one", () => {
+  test("is in the user's cache folder", () => {
     const [HOME, XDG_CACHE_HOME] = [temporaryDirectory(), temporaryDirectory()]
-    const hasCache = 'enableCompileCache' in module
-    expect(cachesIn(path.join(XDG_CACHE_HOME, 'walrus-log'), { HOME, XDG_CACHE_HOME })).toBe(hasCache)
+    expect(cachesIn(path.join(XDG_CACHE_HOME, 'walrus-log'), { HOME, XDG_CACHE_HOME })).toBe(true)
     expect(fs.readdirSync(HOME)).toEqual([])
-    expect(cachesIn(path.join(HOME, '.cache/walrus-log'), { HOME })).toBe(hasCache)
+    expect(cachesIn(path.join(HOME, '.cache/walrus-log'), { HOME })).toBe(true)
   })
 
-  test.runIf('enableCompileCache' in module)("covers the command's code", () => {
+  test("covers the command's code", () => {
     const HOME = temporaryDirectory()
     cachesIn(HOME, { HOME })
     const files = fs.readdirSync(HOME, { recursive: true, encoding: 'utf8' })
@@ -41,7 +39,7 @@ describe.skipIf(process.platform === 'win32')('the compile cache', () => {
   test('is left out on a full disk', () => {
     const [HOME, preload] = [temporaryDirectory(), path.join(temporaryDirectory(), 'full.cjs')]
     const source =
-      "require('fs').statfsSync = () => ({ bavail: 0, bsize: 4096 }); require('module').syncBuiltinESMExports()"
+      "require('fs').statfsSync = () => ({ bavail: 0, frsize: 4096 }); require('module').syncBuiltinESMExports()"
     fs.writeFileSync(preload, source)
     expect(cachesIn(HOME, { HOME, NODE_OPTIONS: `--require "${preload}"` })).toBe(false)
   })

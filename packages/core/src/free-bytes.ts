@@ -8,7 +8,6 @@ const OWN_BYTES_MIN = 8 * 1024
 /** How far into their buffer the bytes may start. A message header may precede them. */
 const HEAD_BYTES_MAX = 4096
 
-let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined
 /** Buffers that the OS is still reading. */
 const held = new WeakMap<ArrayBufferLike, { holds: number; isFreed: boolean }>()
 
@@ -43,14 +42,6 @@ export function freeOwnBytes({ buffer, length }: Uint8Array): void {
 
 function free(buffer: ArrayBuffer): void {
   const hold = held.get(buffer)
-  if (hold !== undefined) {
-    hold.isFreed = true
-    return
-  }
-  // Node 20 has no `ArrayBuffer.prototype.transfer`. Transferring to a closed port also detaches and frees the buffer.
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1
-    closedPort.close()
-  }
-  closedPort.postMessage(undefined, [buffer])
+  if (hold === undefined) buffer.transfer(0)
+  else hold.isFreed = true
 }

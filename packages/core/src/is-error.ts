@@ -1,10 +1,8 @@
-import { types } from 'node:util'
-
 // These functions work across realms. `node:vm` and test runners have their own `Error` class, which `instanceof` does not match.
 
-/** Also accepts a `DOMException`, such as an aborted signal's reason, although it is not a native error. */
+/** Also accepts a `DOMException`, such as an aborted signal's reason, which `Error.isError` rejects on Bun. */
 export function isError(value: unknown): value is Error {
-  if (types.isNativeError(value) || value instanceof Error) return true
+  if (Error.isError(value) || value instanceof Error) return true
   return typeof value === 'object' && value !== null && tagOf(value) === 'DOMException'
 }
 

@@ -15,12 +15,8 @@ let cores: number | undefined
 
 /** The number of usable cores, capped by the process's CPU quota and by its memory limit (one core per 128 MiB). */
 export function usableCores(): number {
-  // Without a limit this is 0, undefined or 2 ** 64, depending on the version of Node.
-  cores ??= coresWithin(
-    availableParallelism(),
-    Math.min(process.constrainedMemory?.() || Infinity, totalmem()),
-    readText,
-  )
+  // Without a limit this is 0 or 2 ** 64.
+  cores ??= coresWithin(availableParallelism(), Math.min(process.constrainedMemory() || Infinity, totalmem()), readText)
   return cores
 }
 
@@ -28,7 +24,7 @@ export function coresWithin(hostCores: number, memoryBytes: number, read: ReadTe
   return Math.max(1, Math.min(hostCores, Math.ceil(cpuQuota(read)), Math.round(memoryBytes / BYTES_PER_CORE)))
 }
 
-/** The process's CPU quota, in cores. Node 20's `availableParallelism` ignores this quota. */
+/** The process's CPU quota, in cores. `availableParallelism` misses a container's quota under cgroup v1. */
 function cpuQuota(read: ReadText): number {
   const [, path] = /^0::(\/.*)$/m.exec(read('/proc/self/cgroup')) ?? []
   const ofVersion1 = (name: string): string => read(`${CGROUPS}/cpu/cpu.cfs_${name}_us`)

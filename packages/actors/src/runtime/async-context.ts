@@ -28,7 +28,7 @@ export function newContext(): AsyncResource {
  * another request's data in an `AsyncLocalStorage`.
  */
 export function inNoContext<Result>(call: () => Result): Result {
-  // Before Node 24, `enterWith` changes the running resource for good, so `call` must not run in `emptyContext` itself.
+  // With `--no-async-context-frame`, `enterWith` changes the running resource for good, so `call` must not run in `emptyContext` itself.
   return emptyContext.runInAsyncScope(newContext).runInAsyncScope(simulation.bind(call))
 }
 

@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { type Deliver, type RetryPause, withTestKit } from '#actors/index.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
+import { program, run } from '../system/program.js'
 
 test.each(['each', 'transform'] as const)('every callback of %s starts in an empty async context', async (method) => {
   const tenant = new AsyncLocalStorage<string>()
@@ -43,6 +44,23 @@ test('a synchronous handler does not see what its last call has entered', async 
   }
   await tenant.run('request', () => jobs.consumer('g', { follow: false }).each(handle))
   expect(inherited).toEqual([undefined, undefined, undefined])
+})
+
+test("a handler does not see an earlier call's store under --no-async-context-frame", () => {
+  const url = program({
+    'main.js': `
+      import { AsyncLocalStorage } from 'node:async_hooks'
+      import { Walrus } from 'walrus-log'
+      const tenant = new AsyncLocalStorage()
+      await using walrus = await Walrus.open('data')
+      const jobs = await walrus.topic('jobs', { codec: 'utf8' })
+      await jobs.appendBatch(['a', 'b'])
+      await jobs.consumer('g', { follow: false }).each(({ value }) => {
+        console.log(tenant.getStore())
+        tenant.enterWith(value)
+      })`,
+  })
+  expect(run(['--no-async-context-frame'], url('main.js'))).toEqual(['undefined\nundefined', ''])
 })
 
 describe('a faulty retryMs', () => {

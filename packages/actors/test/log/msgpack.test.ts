@@ -53,7 +53,6 @@ describe('a msgpack value round-trips', () => {
 describe('a value that msgpack cannot round-trip is rejected with its path:', () => {
   class Frame extends Uint8Array {}
   class Packet extends Buffer {}
-  const { Float16Array } = globalThis as { Float16Array?: new (length: number) => object }
   const values: Record<string, unknown> = {
     'an instance of a class that extends a typed array': new Frame(3),
     'an instance of a class that extends Buffer': Object.setPrototypeOf(Buffer.from('x'), Packet.prototype),
@@ -62,7 +61,7 @@ describe('a value that msgpack cannot round-trip is rejected with its path:', ()
     'a Map with bytes as key': new Map([[Buffer.from('x'), 1]]),
     'a promise from another realm': vm.runInNewContext('Promise.resolve(1)'),
     'a SharedArrayBuffer': new SharedArrayBuffer(8),
-    ...(Float16Array && { 'a Float16Array': new Float16Array(2) }),
+    'a Float16Array': new Float16Array(2),
   }
   test.each(Object.entries(values))('%s', (_what, value) => {
     const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'value.list[1]' })

@@ -185,7 +185,7 @@ describe('blame', () => {
     ['full heap', /OUT_OF_MEMORY/],
   ] as const)('%s fails only its own job', SLOW, async ([kind, cause]) => {
     const { work, add, ended, run } = await open()
-    // With its default young generation, Node 24 overshoots the limit so far that it aborts the process.
+    // A small young generation keeps V8 from overshooting the limit so far that it aborts the process.
     work({ resourceLimits: { maxOldGenerationSizeMb: 40, maxYoungGenerationSizeMb: 8 } })
     const [id, next] = [await add(kind), await add('heap')]
     const { state, error, attempts } = await ended(id)

@@ -53,16 +53,16 @@ test('close ends a thread that a child process keeps open, and does not count it
   await system.close()
 })
 
-test('a thread is not terminated before its module has loaded', async () => {
+test('a thread that never finishes loading its module is terminated', async () => {
   const { system, spawn, notes } = await start(`
+    await import('node:os')
     note('loading')
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
-    note('loaded')
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
     ${actorWith('')}`)
-  spawn().catch(() => {})
+  const spawning = expect(spawn()).rejects.toThrow()
   await until(() => notes().length > 0)
   await system.close({ deadlineMs: 0 }).catch(() => {})
-  expect(notes()).toEqual(['loading', 'loaded'])
+  await spawning
 })
 
 test("a cause that is no error keeps its fields on the way from an actor's thread", async () => {

@@ -4,7 +4,7 @@ import { caKeyOf } from '#cluster/security/secret.js'
 import type { HandshakeFailure, OnHandshake, Tls, TlsPeer } from '#cluster/tls.js'
 import type { SimulatedSocket } from './sockets.js'
 
-/** Each flight is one fixed-size record. As with Node 20's TLS, a plain reader mistakes this header for a frame length of 16 MiB. */
+/** Each flight is one fixed-size record. As with real TLS, a plain reader mistakes this header for a frame length of 16 MiB. */
 const HEADER = Buffer.from([0x16, 0x03, 0x01, 0x01, 0x00])
 const RECORD_BYTES = HEADER.length + 256
 

@@ -172,7 +172,7 @@ export class Responder {
   }
 }
 
-/** Escapes U+2028 and U+2029, which `readline` treats as line ends since Node 24. */
+/** Escapes U+2028 and U+2029, which `readline` treats as line ends. */
 const line = (message: object): string =>
   `${JSON.stringify(message).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029')}\n`
 

@@ -1,5 +1,4 @@
 import { fileURLToPath } from 'node:url'
-import zlib from 'node:zlib'
 import { describe } from 'vitest'
 import { type Command, franzGo, java, python } from '../../../../scripts/tools/kafka-clients.mjs'
 import type { Client, Compression, GroupProtocol } from './client.js'
@@ -41,7 +40,7 @@ function clientsOf(host: Host): { host: Host; jvm(): Promise<Jvm>; libraries: Li
     },
     {
       name: '@platformatic/kafka',
-      compressions: compressions.filter((name) => name !== 'zstd' || 'zstdCompressSync' in zlib),
+      compressions,
       protocols,
       client: opened((address) => openPlatformatic(address, atEnd)),
     },

@@ -158,7 +158,7 @@ const NEEDS: Record<Codec, string> = {
 
 function invalidValue(codec: Codec, value: unknown, cause?: unknown, topic?: string): WalrusError {
   // A getter may have thrown anything. Keep only the first line, because JSON's message for a circular structure continues with a diagram.
-  const message = types.isNativeError(cause) ? Object.getOwnPropertyDescriptor(cause, 'message')?.value : undefined
+  const message = Error.isError(cause) ? Object.getOwnPropertyDescriptor(cause, 'message')?.value : undefined
   const reason = typeof message === 'string' ? ` (${message.split('\n')[0]})` : ''
   return new WalrusError(
     'INVALID_ARGUMENT',

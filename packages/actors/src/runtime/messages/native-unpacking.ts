@@ -2,9 +2,6 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { setExtractor } from './packr.js'
 
-/** The first Node version on which the addon helps. Earlier versions copy shared memory before an addon can read it. */
-const NODE_MIN = 22
-
 let isWanted = true
 
 /**
@@ -14,8 +11,7 @@ let isWanted = true
 export function unpackNatively(): void {
   if (!isWanted) return
   isWanted = false
-  const { platform, arch, versions } = process
-  if (Number.parseInt(versions.node, 10) < NODE_MIN) return
+  const { platform, arch } = process
   try {
     const library = platform === 'win32' ? '' : existsSync('/etc/alpine-release') ? '.musl' : '.glibc'
     const file = `@msgpackr-extract/msgpackr-extract-${platform}-${arch}/node.napi${library}.node`

@@ -1,7 +1,5 @@
 // Module hooks that load an actor's TypeScript as the application's tools do. They act only if Node and other hooks fail, and
 // are not used under tsx, which has its own.
-//
-// `module.register` runs the exported hooks in a separate thread. `module.registerHooks` uses the result of `hooksInThread`.
 
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -30,28 +28,12 @@ interface Transformer {
 
 let tool: Transformer | undefined
 
-export async function initialize(found: TypeScriptTool | undefined): Promise<void> {
+/** The argument for `module.registerHooks`. */
+export async function hooksFor(found: TypeScriptTool | undefined): Promise<object> {
   tool = found && {
     kind: found.kind,
     transformSync: (await import(/* webpackIgnore: true */ found.entry)).transformSync,
   }
-}
-
-export async function resolve(specifier: string, context: Context, next: Next<Promise<object>>): Promise<object> {
-  try {
-    return withJsonType(await next(specifier, context), context)
-  } catch (error) {
-    return withJsonType(await next(sourceInstead(specifier, context, error), context), context)
-  }
-}
-
-export async function load(url: string, context: Context, next: Next<Promise<Loaded>>): Promise<Loaded> {
-  if (!mayTransform(url, context)) return next(url, context)
-  return unlessDone(url, await next(url, context).catch(ignoreUnknownExtension))
-}
-
-export async function hooksInThread(found: TypeScriptTool | undefined): Promise<object> {
-  await initialize(found)
   const hooks = {
     resolve(specifier: string, context: Context, next: Next<object>): object {
       try {

@@ -1,58 +1,23 @@
-// Gives each call of a handler an empty async context. `inNoContext` does the same with a new resource, which adds 90 ns instead of 20.
-// Here all calls share one, and the stores that a call has entered are removed after it.
+// Gives each call of a handler an empty async context. `inNoContext` does the same with a new resource for each call, which is slower.
+// Here all calls share one. Leaving its scope discards the stores that a call has entered.
 
-import { AsyncResource, executionAsyncId } from 'node:async_hooks'
+import { AsyncLocalStorage, type AsyncResource } from 'node:async_hooks'
 import { inNoContext, newContext } from '../../../runtime/async-context.js'
 import { simulation } from '../../../runtime/simulation.js'
 
-const { runInAsyncScope } = AsyncResource.prototype
-/** Before Node 24, an `AsyncLocalStorage` sets its store as a property of the running resource. These are the keys of those properties. */
-const entered: PropertyKey[] = []
-let reused: AsyncResource | undefined
-/** The id of `reused`, if removing its properties empties the context. A context frame is restored only by leaving the scope. */
-let reusableId = -1
+/** With `--no-async-context-frame`, a store stays on the resource in which it was entered, so calls cannot share one. */
+const STORES_ON_RESOURCES = '_propagate' in AsyncLocalStorage.prototype
 
-function newResource(): AsyncResource {
-  const resource = newContext()
-  const keys = Object.getOwnPropertySymbols(resource)
-  for (const key of keys) if (/store/i.test(key.description ?? '')) Reflect.deleteProperty(resource, key)
-  // On Bun, every id is 0.
-  if (!keys.some(({ description }) => /frame/i.test(description ?? ''))) reusableId = resource.asyncId() || -1
-  // A prototype's trap sees only the properties that the resource does not have yet.
-  const noting = new Proxy(AsyncResource.prototype, {
-    set(prototype, key, value, receiver) {
-      entered.push(key)
-      return Reflect.set(prototype, key, value, receiver)
-    },
-  })
-  return Object.setPrototypeOf(resource, noting)
-}
+let shared: AsyncResource | undefined
 
 /** Whether the caller runs in the test kit. */
-export const isSimulated = (): boolean => simulation.bind(newResource) !== newResource
+export const isSimulated = (): boolean => simulation.bind(newContext) !== newContext
 
-function removeStores(): void {
-  while (entered.length > 0) Reflect.deleteProperty(reused!, entered.pop()!)
-}
-
-/** Wraps a handler. Wrapped handlers must not call each other. */
 export function inEmptyContexts<First, Second>(
   handle: (first: First, second: Second) => unknown,
 ): (first: First, second: Second) => unknown {
-  if (isSimulated()) return (first, second) => inNoContext(() => handle(first, second))
-  reused ??= inNoContext(newResource)
-  return (first, second) => {
-    try {
-      if (executionAsyncId() !== reusableId) return runInAsyncScope.call(reused, handle, undefined, first, second)
-      removeStores()
-      return handle(first, second)
-    } finally {
-      removeStores()
-    }
-  }
-}
-
-/** Wraps a loop over wrapped handlers. Those that it calls synchronously then share its scope, which saves a tenth of an empty call. */
-export function inOneScope(loop: () => void): () => void {
-  return reusableId < 0 || isSimulated() ? loop : () => runInAsyncScope.call(reused, loop)
+  if (STORES_ON_RESOURCES || isSimulated()) return (first, second) => inNoContext(() => handle(first, second))
+  shared ??= inNoContext(newContext)
+  const resource = shared
+  return (first, second) => resource.runInAsyncScope(handle, undefined, first, second)
 }

@@ -33,8 +33,8 @@ export class ConsumerBuffers {
   #own: Usage = { bytes: 0, partitions: 0 }
 
   constructor(client: LogClient) {
-    // Without a limit, `constrainedMemory` returns 0, undefined or 2 ** 64, depending on the version of Node.
-    bytesMax ??= MEMORY_SHARE * Math.min(process.constrainedMemory?.() || Infinity, totalmem())
+    // Without a limit, `constrainedMemory` returns 0 or 2 ** 64.
+    bytesMax ??= MEMORY_SHARE * Math.min(process.constrainedMemory() || Infinity, totalmem())
     this.bytesMax = bytesMax
     this.#client = client
   }
