@@ -24,7 +24,7 @@ const CATCH_UP_PERIODS_MAX = 100_000
 const CATCH_UP_MS_MAX = 366 * DAY_MS
 /** A parsed expression takes about 80 kB. */
 const CACHED_MAX = 64
-/** Node 22 and later also accept offsets, and every version accepts abbreviations such as BST, which it takes for Bangladesh. */
+/** Temporal also accepts offsets. ICU has abbreviations such as BST, which it takes for Bangladesh. */
 const NOT_IANA = /^([^a-z]|(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[a-z]{3}$)/i
 /** Five or six fields, or a name such as `@daily`. croner would read text with a colon as a date. */
 const EXPRESSION = /^[\w\s@*,/?#+-]+$/
@@ -32,7 +32,6 @@ const EXPRESSION = /^[\w\s@*,/?#+-]+$/
 const MISPLACED_ANY = /\?\S*(\s+\S+|(\s+\S+){3,})\s*$/
 /** Classic cron reads this field as `*`. croner takes it for a restriction, which in one day field would make the other count for nothing. */
 const STEP_OF_ONE = /(?<!\S)\*\/1(?!\S)/g
-const OFFSET = /GMT([+-])(\d+):(\d+)(?::(\d+))?/
 
 /** When something recurs. It has either `cron` or `everyMs`. */
 export interface Recurrence {
@@ -45,7 +44,6 @@ export interface Recurrence {
 
 const patterns = new Map<string, Cron>()
 const periods = new Map<string, number>()
-const zones = new Map<string, Intl.DateTimeFormat>()
 
 function cached<Value>(cache: Map<string, Value>, key: string, make: () => Value): Value {
   const value = cache.get(key) ?? make()
@@ -70,40 +68,29 @@ const periodOf = (cron: string): number =>
     return [second, minute, hour].reduce((periodMs, field) => periodMs / field.filter(Boolean).length, DAY_MS)
   })
 
-const zoneOf = (timeZone: string): Intl.DateTimeFormat =>
-  cached(zones, timeZone, () => new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }))
+const zoned = (timeZone: string, instantMs: number): Temporal.ZonedDateTime =>
+  new Temporal.ZonedDateTime(BigInt(instantMs) * 1_000_000n, timeZone)
 
 /** Local time minus UTC at this instant. */
-function offsetAt(timeZone: string, instantMs: number): number {
-  if (timeZone === TIME_ZONE_DEFAULT) return 0
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = OFFSET.exec(zoneOf(timeZone).format(instantMs)) ?? []
-  return (sign === '-' ? -1000 : 1000) * (3600 * Number(hours) + 60 * Number(minutes) + Number(seconds))
-}
+const offsetAt = (timeZone: string, instantMs: number): number =>
+  timeZone === TIME_ZONE_DEFAULT ? 0 : zoned(timeZone, instantMs).offsetNanoseconds / 1e6
 
-/** The first instant after `fromMs` with a different offset. The offset at `toMs` must differ. */
-function changeBetween(timeZone: string, fromMs: number, toMs: number): number {
-  const offsetMs = offsetAt(timeZone, fromMs)
-  let [low, high] = [Math.floor(fromMs / 1000), Math.floor(toMs / 1000)]
-  while (high - low > 1) {
-    const middle = Math.floor((low + high) / 2)
-    if (offsetAt(timeZone, 1000 * middle) === offsetMs) low = middle
-    else high = middle
-  }
-  return 1000 * high
-}
+/** The first instant after `fromMs` with a different offset. There must be one. */
+const changeAfter = (timeZone: string, fromMs: number): number =>
+  zoned(timeZone, fromMs).getTimeZoneTransition('next')!.epochMilliseconds
 
 /** The latest local time that the zone's clocks have shown by this instant. It stands still while an hour is repeated. */
 function latestLocal(timeZone: string, instantMs: number): number {
   const [beforeMs, offsetMs] = [offsetAt(timeZone, instantMs - DAY_MS), offsetAt(timeZone, instantMs)]
   if (beforeMs <= offsetMs) return instantMs + offsetMs
-  return Math.max(instantMs + offsetMs, changeBetween(timeZone, instantMs - DAY_MS, instantMs) - 1 + beforeMs)
+  return Math.max(instantMs + offsetMs, changeAfter(timeZone, instantMs - DAY_MS) - 1 + beforeMs)
 }
 
 /** The first instant at which the zone's clocks show this local time or a later one. */
 function firstInstant(timeZone: string, localMs: number): number {
   const [beforeMs, afterMs] = [offsetAt(timeZone, localMs - DAY_MS), offsetAt(timeZone, localMs + DAY_MS)]
   if (beforeMs === afterMs) return localMs - beforeMs
-  const changeMs = changeBetween(timeZone, localMs - DAY_MS, localMs + DAY_MS)
+  const changeMs = changeAfter(timeZone, localMs - DAY_MS)
   return localMs - beforeMs < changeMs ? localMs - beforeMs : Math.max(localMs - afterMs, changeMs)
 }
 
@@ -187,6 +174,8 @@ const conflict = (field: string, message: string): WalrusError =>
 /** Returns the first matching time after `afterMs`. Throws `INVALID_ARGUMENT` if there is none, or if the expression or zone is invalid. */
 export function checkCalendar(cron: unknown, timeZone: unknown, afterMs: number, call?: string): number {
   const isText = (value: unknown): value is string => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX
+  if (timeZone !== TIME_ZONE_DEFAULT && typeof Temporal === 'undefined')
+    throw conflict('timeZone', 'timeZone needs Temporal, which this build of Node lacks; use one from nodejs.org')
   if (!isText(timeZone) || !isZone(timeZone))
     throw invalidOption('timeZone', "an IANA time zone such as 'Europe/Berlin'", timeZone, call)
   const refuse = (problem: string): never => {
