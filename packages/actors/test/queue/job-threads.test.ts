@@ -183,7 +183,7 @@ describe('blame', () => {
     ['uncaught', /from a timer/],
     ['unhandled', /from a promise/],
     ['full heap', /OUT_OF_MEMORY/],
-  ] as const)('%s fails only its own job', SLOW, async ([kind, cause]) => {
+  ] as const)('%s fails only its own job', async ([kind, cause]) => {
     const { work, add, ended, run } = await open()
     // A small young generation keeps V8 from overshooting the limit so far that it aborts the process.
     work({ resourceLimits: { maxOldGenerationSizeMb: 40, maxYoungGenerationSizeMb: 8 } })
@@ -218,7 +218,7 @@ describe('a module that does not load', () => {
     ['is missing', undefined],
     ['exports no function', 'export default 42'],
     ['exits', 'process.exit(1)'],
-  ] as const)('ends its worker if it %s, and fails no job', SLOW, async ([, source]) => {
+  ] as const)('ends its worker if it %s, and fails no job', async ([, source]) => {
     const { queue, add, file } = await open()
     if (source !== undefined) fs.writeFileSync(file('handler.mjs'), source)
     const id = await add('thread')
