@@ -103,7 +103,7 @@ function addEntityWorkloads(walrus) {
     return awaited(1000, (_, calls) =>
       counters
         .get(`k${calls % KEYS}`)
-        .ask.with({ timeout: 60_000 })
+        .ask.with({ timeoutMs: 60_000 })
         .add(),
     )
   }

@@ -4,13 +4,9 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
-import { filesIn } from './transpile.mjs'
 
 /** Where packages/entry/tsconfig.published.json puts the declarations of each module, without their `@internal` members. */
 export const MODULE_TYPES = 'packages/entry/.cache/types'
-
-/** What replaces the tag `@released`, which marks what is internal but must stay, because a release has published it. */
-export const INTERNAL = 'Internal to walrus-log'
 
 /**
  * @param {string} root
@@ -81,13 +77,6 @@ export async function rollUp(root, tsc) {
   const modules = join(root, MODULE_TYPES)
   rmSync(modules, { recursive: true, force: true })
   await tsc(['-p', join(root, 'packages/entry/tsconfig.published.json')])
-  for (const file of filesIn(modules).filter((name) => name.endsWith('.d.ts'))) {
-    const text = readFileSync(join(modules, file), 'utf8')
-    writeFileSync(
-      join(modules, file),
-      text.replaceAll('@released', `@deprecated ${INTERNAL}, and may change in any release.`),
-    )
-  }
 
   // API Extractor leaves out an interface that another module extends. So it runs without the extensions, which then declare it again.
   const walrus = join(modules, 'actors/src/walrus/walrus.d.ts')

@@ -32,7 +32,7 @@ export function actorTests(host: Host): void {
         rings: state,
       }),
     })
-    const patient = { timeout: 60_000 }
+    const patient = { timeoutMs: 60_000 }
     const before = await walrus.entities(alarm, { topic: 'alarms', partitions: 1 })
     await before.get('a').ask.with(patient).set(200)
     await before.close()
@@ -97,7 +97,7 @@ export function actorTests(host: Host): void {
       })
       await using subscription = await walrus.subscribe(fees, accounts, { group: 'fees' })
       await until('the record is handled', async () => (await subscription.lag()) === 0)
-      const ask = (key: string, id?: string) => accounts.get(key).ask.with({ id, timeout: 60_000 })
+      const ask = (key: string, id?: string) => accounts.get(key).ask.with({ id, timeoutMs: 60_000 })
       const fee = (key: string): number => (key === 'key 0' ? 100 : 0)
       expect(await Promise.all(keys.map((key) => ask(key, 'gift').deposit(10)))).toEqual(
         keys.map((key) => fee(key) + 10),

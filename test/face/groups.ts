@@ -13,7 +13,7 @@ export const readValues = async (consumer: Consumer<number>, max?: number): Prom
 export async function takeValues(consumer: Consumer<number>, count: number): Promise<number[]> {
   const values: number[] = []
   while (values.length < count)
-    for (const { value } of await consumer.read({ max: count - values.length, wait: true })) values.push(value)
+    for (const { value } of await consumer.read({ limit: count - values.length, wait: true })) values.push(value)
   return values
 }
 

@@ -88,7 +88,7 @@ export function pauseTests(host: Host): void {
     })
     const topic = await walrus.topic<number>('tolls', { codec: 'json' })
     await using cars = await walrus.entities<Account>(programUrl('account'), { topic: 'cars', partitions: 1 })
-    const { balance } = cars.get('a').ask.with({ timeout: 60_000 })
+    const { balance } = cars.get('a').ask.with({ timeoutMs: 60_000 })
     await using _subscription = await walrus.subscribe(topic, cars, { group: 'g' })
     await topic.producer().append(1, { key: 'a' })
     await untilHandled(topic)

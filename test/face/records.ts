@@ -186,13 +186,9 @@ export function recordTests(host: Host): void {
       hasMajority: true,
       nodes: [1, 2, 3].map((id) => ({ id, address: expect.any(String) })),
     })
-    const { copiesWanted, replicasWanted, partitions } = state!.topics.find(({ name }) => name === 'placed')!
-    expect([copiesWanted, sorted(partitions[0].copies), partitions[0].next]).toEqual([3, [1, 2, 3], 2])
-    expect(partitions[0].copies).toContain(partitions[0].holder)
-    expect([replicasWanted, partitions[0].replicas, partitions[0].leader]).toEqual([
-      3,
-      partitions[0].copies,
-      partitions[0].holder,
-    ])
+    const { replicasWanted, partitions } = state!.topics.find(({ name }) => name === 'placed')!
+    expect([replicasWanted, sorted(partitions[0].replicas), partitions[0].next]).toEqual([3, [1, 2, 3], 2])
+    expect(partitions[0].replicas).toContain(partitions[0].leader)
+    expect(JSON.stringify(state)).not.toMatch(/"(holder|copies|copiesWanted)"/)
   })
 }

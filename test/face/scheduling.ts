@@ -10,16 +10,16 @@ const HOUR_MS = 3_600_000
 const untilPending = (topic: Topic, count: number): Promise<void> =>
   vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), EVENTUALLY)
 
-const listed = ({ id, dueMs }: Scheduled): Scheduled => ({ id, dueMs })
+const listed = ({ id, dueAt }: Scheduled): Scheduled => ({ id, dueAt })
 
 export function schedulingTests(host: Host): void {
   test('a recurring record is paused and resumed', async () => {
     const topic = await (await host.walrus(uses('paused-jobs'))).topic<string>('paused-jobs', JSON_CODEC)
-    const { dueMs } = await topic.schedule('tick', { id: 'tick', everyMs: HOUR_MS })
+    const { dueAt } = await topic.schedule('tick', { id: 'tick', everyMs: HOUR_MS })
     expect([await topic.pauseScheduled('tick'), await topic.pauseScheduled('other')]).toEqual([true, false])
     expect((await topic.scheduled()).records).toMatchObject([{ id: 'tick', isPaused: true }])
     expect(await topic.resumeScheduled('tick')).toBe(true)
-    expect((await topic.scheduled()).records.map(listed)).toEqual([{ id: 'tick', dueMs }])
+    expect((await topic.scheduled()).records.map(listed)).toEqual([{ id: 'tick', dueAt }])
   })
 
   test('scheduled records are appended in order of due time, with their keys and headers', async () => {
@@ -44,23 +44,23 @@ export function schedulingTests(host: Host): void {
       { value: null, key: 'gone' },
       { value: 'last', key: 'k', headers: { n: 1 } },
     ])
-    expect(records[3].timestamp).toBeGreaterThanOrEqual(last.dueMs)
+    expect(records[3].timestamp).toBeGreaterThanOrEqual(last.dueAt)
     expect((await walrus.topics()).map(({ name }) => name)).not.toContain('__walrus_scheduled')
   })
 
-  test('unschedule returns true only for a pending record of the same topic, and only the first time', async () => {
+  test('cancelScheduled returns true only for a pending record of the same topic, and only the first time', async () => {
     const walrus = await host.walrus(uses('undone*'))
     const [topic, other] = await Promise.all(['undone', 'undone-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const [due, pending] = await Promise.all([topic.schedule(1, { at: 0 }), topic.schedule(2, { afterMs: HOUR_MS })])
     await untilPending(topic, 1)
-    expect(await other.unschedule(pending.id)).toBe(false)
+    expect(await other.cancelScheduled(pending.id)).toBe(false)
     const ids = [due.id, pending.id, pending.id]
-    expect(await Promise.all(ids.map((id) => topic.unschedule(id)))).toEqual([false, true, false])
+    expect(await Promise.all(ids.map((id) => topic.cancelScheduled(id)))).toEqual([false, true, false])
     await untilPending(topic, 0)
     expect(await valuesOf(topic)).toEqual([1])
   })
 
-  test('pending records are listed in order of due time, with ids that can be passed to unschedule', async () => {
+  test('pending records are listed in order of due time, with ids that can be passed to cancelScheduled', async () => {
     const walrus = await host.walrus(uses('listed*'))
     const [topic, other] = await Promise.all(['listed', 'listed-too'].map((name) => walrus.topic(name, JSON_CODEC)))
     const at = Date.now() + HOUR_MS
@@ -81,7 +81,7 @@ export function schedulingTests(host: Host): void {
     ])
     expect(await topic.scheduled({ key: 'k', limit: 1 })).toMatchObject({ count: 3, records: [listed(gone)] })
     expect(await other.scheduled()).toEqual({ count: 0, records: [] })
-    expect(await Promise.all(records.map(({ id }) => topic.unschedule(id)))).toEqual([true, true, true])
+    expect(await Promise.all(records.map(({ id }) => topic.cancelScheduled(id)))).toEqual([true, true, true])
     await expect(topic.scheduled({ limit: 10_001 })).rejects.toMatchObject({ field: 'limit' })
   })
 
@@ -109,12 +109,12 @@ export function schedulingTests(host: Host): void {
   test('the scheduled records of a deleted topic do not reach a new topic with the same name', async () => {
     const walrus = await host.walrus({ admin: ['reborn'] })
     const old = await walrus.topic('reborn', JSON_CODEC)
-    const { id, dueMs } = await old.schedule('old', { afterMs: 300 })
+    const { id, dueAt } = await old.schedule('old', { afterMs: 300 })
     await walrus.deleteTopic('reborn')
     const topic = await walrus.topic('reborn', JSON_CODEC)
     await expect(old.schedule('late', { at: 0 })).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
-    expect(await topic.unschedule(id)).toBe(false)
-    await topic.schedule('new', { at: dueMs + 1 })
+    expect(await topic.cancelScheduled(id)).toBe(false)
+    await topic.schedule('new', { at: dueAt + 1 })
     await untilPending(topic, 0)
     expect(await valuesOf(topic)).toEqual(['new'])
   })
@@ -126,19 +126,18 @@ export function schedulingTests(host: Host): void {
     const id = 'digest:ädä'
     const both = await Promise.all([topic, await second.topic('named')].map((each) => each.schedule(1, { id, at })))
     expect(both.map(({ status }) => status).sort()).toEqual(['created', 'kept'])
-    expect(await topic.schedule(2, { id, at: 0 })).toEqual({ id, dueAt: at, dueMs: at, status: 'kept' })
+    expect(await topic.schedule(2, { id, at: 0 })).toEqual({ id, dueAt: at, status: 'kept' })
     expect(await other.schedule(3, { id, at })).toMatchObject({ status: 'created' })
     expect(await topic.schedule(4, { id, at: 5, replace: true })).toEqual({
       id,
       dueAt: 5,
-      dueMs: 5,
       status: 'replaced',
     })
     await untilPending(topic, 0)
-    expect(await topic.unschedule(id)).toBe(false)
+    expect(await topic.cancelScheduled(id)).toBe(false)
     expect(await topic.schedule(5, { id, at })).toMatchObject({ status: 'created' })
     expect((await topic.scheduled()).records).toMatchObject([{ id, value: 5 }])
-    expect([await topic.runScheduled(id), await other.unschedule(id), await other.runScheduled(id)]).toEqual([
+    expect([await topic.runScheduled(id), await other.cancelScheduled(id), await other.runScheduled(id)]).toEqual([
       true,
       true,
       false,
@@ -152,7 +151,7 @@ export function schedulingTests(host: Host): void {
     const calendar = { cron: '0 2 1 1 *', timeZone: 'Europe/Berlin' }
     const yearly = await topic.schedule('yearly', { id: 'yearly', ...calendar, at: new Date('2100-06-01') })
     const dueAt = Date.parse('2101-01-01T01:00Z')
-    expect(yearly).toEqual({ id: 'yearly', dueAt, dueMs: dueAt, status: 'created' })
+    expect(yearly).toEqual({ id: 'yearly', dueAt, status: 'created' })
     const at = Date.now() - 2.5 * HOUR_MS
     await topic.schedule('hourly', { id: 'hourly', everyMs: HOUR_MS, at, missed: 'each', headers: { n: 1 } })
     await topic.schedule('once', { afterMs: HOUR_MS })
@@ -161,7 +160,7 @@ export function schedulingTests(host: Host): void {
     expect(await topic.scheduled({ recurring: true })).toMatchObject({
       count: 2,
       records: [
-        { id: 'hourly', everyMs: HOUR_MS, missed: 'each', lastMs: at + 2 * HOUR_MS, dueMs: at + 3 * HOUR_MS },
+        { id: 'hourly', everyMs: HOUR_MS, missed: 'each', lastAt: at + 2 * HOUR_MS, dueAt: at + 3 * HOUR_MS },
         { ...listed(yearly), ...calendar, missed: 'one', value: 'yearly' },
       ],
     })
@@ -171,7 +170,7 @@ export function schedulingTests(host: Host): void {
       { n: 1, 'walrus-job': 'hourly', 'walrus-due': at + 2 * HOUR_MS },
       { 'walrus-job': 'yearly', 'walrus-manual': true },
     ])
-    expect(await Promise.all(['hourly', 'yearly'].map((id) => topic.unschedule(id)))).toEqual([true, true])
+    expect(await Promise.all(['hourly', 'yearly'].map((id) => topic.cancelScheduled(id)))).toEqual([true, true])
     expect(await topic.scheduled({ recurring: true })).toEqual({ count: 0, records: [] })
   })
 
@@ -188,7 +187,7 @@ export function schedulingTests(host: Host): void {
         topic.schedule('a', { at: 1, partition: 1 }),
         topic.schedule('a', { at: 1, key: 1 as never }),
         topic.schedule(1, { at: 1 }),
-        topic.unschedule(''),
+        topic.cancelScheduled(''),
         owned.schedule(new Uint8Array(1), { at: 1 }),
         walrus.topic('__walrus_scheduled'),
         topic.schedule('x'.repeat(8 * 1024 * 1024 + 1), { at: 1 }),
@@ -205,7 +204,7 @@ export function schedulingTests(host: Host): void {
     })
     const topic = await (await host.walrus({ produce: ['mine'], consume: ['theirs'] })).topic('theirs')
     await expect(topic.schedule(2, { at: 0 })).rejects.toMatchObject({ code: 'FORBIDDEN' })
-    await expect(topic.unschedule(id)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await expect(topic.cancelScheduled(id)).rejects.toMatchObject({ code: 'FORBIDDEN' })
     await expect(topic.runScheduled(id)).rejects.toMatchObject({ code: 'FORBIDDEN' })
     expect((await topic.scheduled()).records).toMatchObject([{ id }])
     const blind = await (await host.walrus({ produce: ['theirs'] })).topic('theirs')

@@ -9,7 +9,7 @@ interface Tab {
   total(): unknown
 }
 
-const PATIENT = { timeout: 60_000 }
+const PATIENT = { timeoutMs: 60_000 }
 
 const euros = defineJournaledActor<Tab, number, number>({
   initial: 0,

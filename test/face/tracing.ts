@@ -64,7 +64,7 @@ export function tracingTests(host: Host): void {
     const options = { id: 'job', everyMs: 100, missed: 'each' } as const
     const declared = await sdk.request('start', async () => void (await topic.schedule(0, options)))
     await until('three are appended', async () => (await topic.stats()).records >= 3)
-    await topic.unschedule('job')
+    await topic.cancelScheduled('job')
     const ids: unknown[] = []
     await topic.consumer('traced', { follow: false }).each(() => void ids.push(activeTraceId()))
     expect(ids.length).toBeGreaterThan(1)
@@ -100,7 +100,7 @@ export function tracingTests(host: Host): void {
     const send = async (number: number): Promise<undefined> => {
       const key = `key ${number % 2}`
       await (number < 6
-        ? entities.get(key).ask.with({ timeout: 60_000 }).add(number)
+        ? entities.get(key).ask.with({ timeoutMs: 60_000 }).add(number)
         : producer.append(number, { key }))
     }
     const ids = await Promise.all(
@@ -128,7 +128,7 @@ export function tracingTests(host: Host): void {
       threads: 1,
     })
     const deposit = async (cents: number): Promise<undefined> =>
-      void (await accounts.get('key').ask.with({ timeout: 60_000 }).deposit(cents))
+      void (await accounts.get('key').ask.with({ timeoutMs: 60_000 }).deposit(cents))
     const ids = await Promise.all([
       sdk.request('one', () => deposit(0)),
       deposit(1),

@@ -108,7 +108,7 @@ export class Deployment {
       this.#walrus?.clusterState().catch(() => undefined),
       pause(AIM_MS_MAX, undefined),
     ])
-    const id = state?.topics.find(({ name }) => name === '__cursors')?.partitions[0].holder
+    const id = state?.topics.find(({ name }) => name === '__cursors')?.partitions[0].leader
     return this.nodes.find(({ name }) => name === `node ${id}`)
   }
 

@@ -191,7 +191,7 @@ function readCells(cells, calls) {
   return Promise.all(
     [...new Set(calls.map(({ key }) => key))].map(async (key) => {
       const call = { id: 0, client: 0, key, arg: 0, expected: 0, isFinal: true, callUs: nowUs() }
-      const out = await cells.get(key).ask.with({ timeout: 60_000 }).read()
+      const out = await cells.get(key).ask.with({ timeoutMs: 60_000 }).read()
       return { ...call, kind: 'cell', f: 'read', outcome: 'ok', out, endUs: nowUs() }
     }),
   )

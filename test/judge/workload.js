@@ -157,7 +157,7 @@ export class Workload {
     const isResent = f === 'add' && below(2) === 0
     this.#recorder.begin(id, { kind: 'cell', client, key, f, arg, expected })
     for (let resends = 0; ; resends++) {
-      const options = isResent ? { id: String(id), timeout: 1000 * 2 ** resends } : { timeout: 45_000 }
+      const options = isResent ? { id: String(id), timeoutMs: 1000 * 2 ** resends } : { timeoutMs: 45_000 }
       try {
         const out = await (f === 'delete'
           ? this.#cells.delete(key, options).then(() => 0)

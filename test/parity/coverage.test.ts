@@ -19,12 +19,11 @@ const NOT_COMPARED: Record<string, string> = {
     'HookMethods JournaledOptions Migrations OpenTelemetryMeter PrometheusRegistry Subscriber',
 }
 
-/** The exported functions, and the methods and getters of exported types as `Type.member`. Deprecated ones are left out. */
+/** The exported functions, and the methods and getters of exported types as `Type.member`. */
 function publicCalls(): string[] {
   const report = readFileSync(new URL('../../api/walrus-log.api.md', import.meta.url), 'utf8')
-  const current = report.replace(/^ *\/\/ @deprecated\n.*\n/gm, '')
-  const functions = [...current.matchAll(/^export function (\w+)/gm)].map(([, name]) => name)
-  const types = [...current.matchAll(/^export (?:abstract )?(?:class|interface) (\w+).*\n((?: .*\n)*)/gm)]
+  const functions = [...report.matchAll(/^export function (\w+)/gm)].map(([, name]) => name)
+  const types = [...report.matchAll(/^export (?:abstract )?(?:class|interface) (\w+).*\n((?: .*\n)*)/gm)]
   const methods = types.flatMap(([, type, body]) =>
     [...body.matchAll(/^ {4}(?:(?:abstract|static|get) )?(?!constructor)(\w+)[<(]/gm)].map(
       ([, name]) => `${type}.${name}`,

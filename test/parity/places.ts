@@ -70,7 +70,7 @@ export const ownPlaces = (optionsOf?: OptionsOf): Promise<RealPlaces> => openPla
 
 /** Results' fields that depend on the time, the process, or the layout of the files. */
 const VARYING =
-  /^(at|pid|thread|threadId|host|member|lagSeconds|bytes|storedBytes|timestamp|timeMs|(added|created|due|duration|finished|first|last|since|started)(At|Ms))$/
+  /^(at|pid|thread|threadId|host|member|lagSeconds|bytes|storedBytes|timestamp|(added|created|due|duration|finished|first|last|since|started)(At|Ms))$/
 
 function describeError(error: unknown): string {
   if (!isWalrusError(error)) return (error as Error).name

@@ -62,7 +62,7 @@ async function writeGroups(walrus: Walrus): Promise<void> {
   const topic = await walrus.topic('all-json')
   for (const [group, count] of Object.entries({ billing: 120, search: 700, audit: 33 })) {
     const consumer = topic.consumer(group, { checkpoint: 'manual' })
-    for (let left = count; left > 0;) left -= (await consumer.read({ max: Math.min(left, 40), wait: true })).length
+    for (let left = count; left > 0;) left -= (await consumer.read({ limit: Math.min(left, 40), wait: true })).length
     await consumer.commit()
     await consumer.close()
   }

@@ -21,7 +21,7 @@ async function writeOrders(walrus: Walrus): Promise<void> {
   await orders.trim({ before: 50 })
 
   const billing = orders.consumer('billing', { checkpoint: 'manual' })
-  for (let left = 120; left > 0;) left -= (await billing.read({ max: left, wait: true })).length
+  for (let left = 120; left > 0;) left -= (await billing.read({ limit: left, wait: true })).length
   await billing.commit()
   await billing.close()
 }

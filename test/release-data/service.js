@@ -87,7 +87,7 @@ async function writeMails(walrus, soonAt) {
   await mails.deleteGroup('gone')
   await mails.alter({ partitions: 2 })
   await mails.schedule('due', { at: soonAt, partition: 0 })
-  await mails.unschedule((await mails.schedule('never', { at: soonAt })).id)
+  await mails.cancelScheduled((await mails.schedule('never', { at: soonAt })).id)
   return (await mails.schedule('far', { at: FAR_AT })).id
 }
 

@@ -44,7 +44,7 @@ test.each(cases)('an application resumes from the data that release %s wrote on 
 
   const url = new URL('./customer.actor.js', import.meta.url)
   const customers = await walrus.entities<typeof import('./customer.actor.js')>(url, { topic: 'customers' })
-  const ask = (key: string, id?: string) => customers.get(key).ask.with({ id, timeout: 120_000 })
+  const ask = (key: string, id?: string) => customers.get(key).ask.with({ id, timeoutMs: 120_000 })
   expect(await Promise.all(CUSTOMERS.map((key) => ask(key).balance()))).toEqual(CUSTOMERS.map((_, n) => 4 * (n + 1)))
   expect(await ask('once', 'payment-1').pay(500)).toBe(500)
   expect(await ask('once').pay(1)).toBe(501)

@@ -12,9 +12,9 @@ import { contentOf, type TopicContent } from './content.js'
 import { faceOf } from './face.js'
 import { FOLDERS } from './folders.js'
 
-// Each folder here belongs to a release: `data.tar.gz` is a data directory that it wrote, `content.json` describes its content, and
-// `face.json` lists its public names. For a release with clustering, `nodes.tar.gz` contains three node directories, and `nodes.json`
-// describes their content. Never change a released folder; `npm run release` adds one for the next release.
+// Each folder here belongs to a release: `data.tar.gz` is a data directory that it wrote, and `content.json` describes its content. For a
+// release with clustering, `nodes.tar.gz` contains three node directories, and `nodes.json` describes their content. Never change these
+// files; `npm run release` adds a folder for the next release. The last release's `face.json` lists its public names.
 const FOLDER = fileURLToPath(new URL('.', import.meta.url))
 const FOUND = fs
   .readdirSync(FOLDER, { withFileTypes: true })
@@ -49,9 +49,13 @@ async function entriesOf(client: TextConnection, topic: string): Promise<string[
 const lastOffsets = ({ newest, partitions }: TopicContent): number[] =>
   newest ? [Math.max(...Object.values(newest).map((text) => JSON.parse(text)[0]))] : partitions.map(({ last }) => last)
 
-let currentFace: Promise<Set<string>> | undefined
-
 it('every release has a data folder', () => expect(FOUND).toEqual(Object.values(FOLDERS).sort()))
+
+it('every export, method and flag of the last release still exists', async () => {
+  const face = await faceOf()
+  const names: string[] = readRelease(Object.values(FOLDERS).at(-1)!, 'face.json')
+  expect(names.filter((name) => !face.has(name))).toEqual([])
+})
 
 describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
   const content: Record<string, TopicContent> = readRelease(release, 'content.json').topics
@@ -163,11 +167,4 @@ describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
       await nodes.stop(1, 2, 3)
     },
   )
-
-  it('every export, method and flag still exists', async () => {
-    currentFace ??= faceOf()
-    const face = await currentFace
-    const gone = readRelease(release, 'face.json').filter((name: string) => !face.has(name))
-    expect(gone).toEqual([])
-  })
 })

@@ -38,7 +38,7 @@ test.each<[string, (shop: Shop, mails: Topic<string>) => Promise<string>]>([
       const spy = vi.spyOn(Date, 'now').mockImplementation(() => now() + 2 * DAY_MS)
       onTestFinished(() => spy.mockRestore())
       // A request wakes the scheduler.
-      await mails.unschedule('unknown')
+      await mails.cancelScheduled('unknown')
       const warnings = await shop.warned('cannot read the records')
       spy.mockRestore()
       return advice('actors/log/schedule/delivery.ts', 'verify', warnings)

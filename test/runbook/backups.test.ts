@@ -108,7 +108,7 @@ onClusters((procedure, variant) => {
       site.isSpent = true
       await nodes.work()
       await nodes.run('walrus cluster rebalance --off')
-      await nodes.run('walrus topic alter trips --copies 1')
+      await nodes.run('walrus topic alter trips --replicas 1')
       await backUp(nodes)
       const [owner] = await until('trips has one replica', async () => {
         const { copies } = (await nodes.status()).topics.find(({ name }) => name === 'trips')!.partitions[0]

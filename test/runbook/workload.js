@@ -33,7 +33,7 @@ const YEAR_MS = 365 * 86_400_000
 export const TRIMMED = 20_000
 /** This timeout only guards against a hang. */
 export const PATIENCE_MS = 120_000
-const PATIENT = { timeout: PATIENCE_MS }
+const PATIENT = { timeoutMs: PATIENCE_MS }
 
 /** @type {ReturnType<typeof defineJournaledActor<Account, number, number>>} */
 const account = defineJournaledActor({
@@ -113,7 +113,8 @@ export class Workload {
     await Promise.all([this.#order(round), this.consume('trips', 'reports', 40)])
     await this.consume('orders', 'billing', 20)
     const mails = await this.#topic('mails')
-    if (ledger.pending.length > 0) assert(await mails.unschedule(ledger.pending.splice(0, 1)[0]), 'a schedule is lost')
+    if (ledger.pending.length > 0)
+      assert(await mails.cancelScheduled(ledger.pending.splice(0, 1)[0]), 'a schedule is lost')
     for (const value of ['late', 'later']) ledger.pending.push((await mails.schedule(value, { afterMs: YEAR_MS })).id)
     await mails.schedule(`mail ${round}`, { afterMs: dueMs })
     ledger.mails = [...ledger.mails, `mail ${round}`].sort()
@@ -121,7 +122,8 @@ export class Workload {
     if (ledger.lost === null) return
     // New records have reused the lost offsets by now.
     const { position, offset, pending } = ledger.lost
-    for (const id of pending) assert(!(await mails.unschedule(id)), 'the id of a lost schedule matches another one')
+    for (const id of pending)
+      assert(!(await mails.cancelScheduled(id)), 'the id of a lost schedule matches another one')
     await assert.rejects(this.#tripsAfter([position]), { code: 'LOG_DIVERGED', offset })
     ledger.lost = null
   }
@@ -162,7 +164,7 @@ export class Workload {
     const handled = before.map(() => /** @type {string[]} */ ([]))
     while (handled.flat().length < count) {
       const signal = AbortSignal.timeout(PATIENCE_MS)
-      const records = await consumer.read({ max: count - handled.flat().length, wait: true, signal })
+      const records = await consumer.read({ limit: count - handled.flat().length, wait: true, signal })
       for (const record of records) handled[record.partition].push(lineOf(record))
     }
     await consumer.commit()

@@ -48,8 +48,8 @@ test('an entity keeps its state across a restart, and deduplicates messages by i
     const walrus = await open(directory)
     const customers = await walrus.entities<typeof import('../released/customer.actor.js')>(url, { topic: 'customers' })
     const { ask } = customers.get('ada')
-    expect(await ask.with({ id: 'first', timeout: 120_000 }).pay(10)).toBe(10)
-    expect(await ask.with({ timeout: 120_000 }).pay(1)).toBe(balance)
+    expect(await ask.with({ id: 'first', timeoutMs: 120_000 }).pay(10)).toBe(10)
+    expect(await ask.with({ timeoutMs: 120_000 }).pay(1)).toBe(balance)
     await walrus.close()
   }
 })

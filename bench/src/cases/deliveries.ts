@@ -18,7 +18,7 @@ const WAYS = {
   async read(topic: Topic<Uint8Array>, group: string): Promise<number> {
     const consumer = topic.consumer(group, { checkpoint })
     let count = 0
-    for (let taken = 1; taken > 0; count += taken) taken = (await consumer.read({ max: 1000 })).length
+    for (let taken = 1; taken > 0; count += taken) taken = (await consumer.read({ limit: 1000 })).length
     await consumer.close()
     return count
   },
@@ -64,7 +64,7 @@ async function runDeliveries(settings: Settings): Promise<Figure[]> {
     figureOf({
       name,
       unit: 'records/s',
-      against: 'read({ max: 1000 })',
+      against: 'read({ limit: 1000 })',
       values,
       baselines: rates.read,
       target: atLeast(0.5),

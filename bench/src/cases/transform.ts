@@ -37,7 +37,11 @@ const WAYS = {
   async atLeastOnce({ orders, outputs, group, max }: Stage): Promise<void> {
     const consumer = orders.consumer(group, { checkpoint: 'manual' })
     const producers = outputs.map((output) => output.producer())
-    for (let records = await consumer.read({ max }); records.length > 0; records = await consumer.read({ max })) {
+    for (
+      let records = await consumer.read({ limit: max });
+      records.length > 0;
+      records = await consumer.read({ limit: max })
+    ) {
       for (const { key, value } of records)
         for (const producer of producers) while (!producer.send(outputOf(value!), { key })) await producer.ready()
       await Promise.all(producers.map((producer) => producer.flush()))
@@ -50,7 +54,7 @@ const WAYS = {
       ({ key, value }, tx) => {
         for (const output of outputs) tx.append(output, outputOf(value!), { key })
       },
-      { max },
+      { recordsMax: max },
     ),
 }
 

@@ -4,7 +4,7 @@ import type { Customer } from './customer.actor.js'
 export const TOPIC = 'customers'
 export const IN_FLIGHT = 1_000
 /** A long timeout, so that a busy machine slows the run down without failing it. */
-export const PATIENT = { timeout: 600_000 }
+export const PATIENT = { timeoutMs: 600_000 }
 
 export const keyOf = (number: number): string => `customer-${number}`
 

@@ -68,13 +68,3 @@ test('a status without any known node does not count as healthy', () => {
   const status = healthOf({ hasMajority: true, nodes: [], topics: [] })
   expect(exitCodeOfHealth(status)).not.toBe(0)
 })
-
-test('the status reports the replicas and the leader under both the current and the former field names', () => {
-  expect(healthOf(cluster(['up', 'up', 'up'], { holder: 2 })).topics).toMatchObject([
-    {
-      replicasWanted: 3,
-      copiesWanted: 3,
-      partitions: [{ leader: 2, holder: 2, replicas: [1, 2, 3], copies: [1, 2, 3] }],
-    },
-  ])
-})

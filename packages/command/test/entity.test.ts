@@ -23,7 +23,7 @@ test('walrus entity lists and reads the entities of a log that is open elsewhere
   onTestFinished(() => log.close())
   const add = async (keys: string[]) => {
     const tabs = await log.entities(tab, { topic: 'tabs', partitions: 1 })
-    for (const key of keys) await tabs.get(key).ask.with({ timeout: 60_000 }).add(2)
+    for (const key of keys) await tabs.get(key).ask.with({ timeoutMs: 60_000 }).add(2)
     return tabs
   }
   await (await add(['ada', 'bob\u001b'])).close()
@@ -64,12 +64,12 @@ test('walrus entity shows pending reminders and omits deleted keys, both before 
   const log = await Walrus.open(dir, { writers: 'inline' })
   onTestFinished(() => log.close())
   const first = await log.entities(tab, { topic: 'tabs', partitions: 1 })
-  for (const key of ['ada', 'bob', 'eve']) await first.get(key).ask.with({ timeout: 60_000 }).add(2)
+  for (const key of ['ada', 'bob', 'eve']) await first.get(key).ask.with({ timeoutMs: 60_000 }).add(2)
   await first.close()
   const tabs = await log.entities(tab, { topic: 'tabs', partitions: 1 })
-  await tabs.get('ada').ask.with({ timeout: 60_000 }).addLater(3)
+  await tabs.get('ada').ask.with({ timeoutMs: 60_000 }).addLater(3)
   await Promise.all([tabs.delete('bob'), tabs.delete('eve')])
-  await tabs.get('eve').ask.with({ timeout: 60_000 }).add(7)
+  await tabs.get('eve').ask.with({ timeoutMs: 60_000 }).add(7)
   const entity = async (...words: string[]) => (await walrus(['entity', ...words, '--dir', dir])).stdout
   for (const isOpen of [true, false]) {
     expect(JSON.parse(await entity('list', 'tabs', '--json')).entities).toMatchObject([

@@ -16,9 +16,3 @@ test("--help lists the text protocol commands separately, and explains that 'get
   const { stdout } = await walrus(['get', '--help'])
   expect(stdout).toMatch(/consumes the entry for every client.*'walrus read /s)
 })
-
-test('--help lists --replicas, and mentions --copies only as its former name', async () => {
-  const { stdout } = await walrus(['topic', 'create', '--help'])
-  expect(stdout).toMatch(/^ {2}--replicas <number> /m)
-  expect(stdout).not.toMatch(/^ {2}--copies/m)
-})

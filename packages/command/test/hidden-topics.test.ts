@@ -193,7 +193,7 @@ test('scheduled records that have filled the disk can be cancelled, which makes 
   expect(await schedule(count)).toBe('DISK_FULL')
   // The oldest records stay, so they must be copied before anything can be trimmed.
   const kept = Math.floor(count / 3)
-  for (let id = kept; id < count; id++) expect(await mails.unschedule(`m${id}`)).toBe(true)
+  for (let id = kept; id < count; id++) expect(await mails.cancelScheduled(`m${id}`)).toBe(true)
   await untilPasses(async () => expect(await schedule(kept)).toBe('resolved'))
   expect((await mails.stats()).scheduled).toBe(kept + 1)
   await mails.runScheduled('m0')

@@ -22,38 +22,24 @@ async function filled(): Promise<{ dir: string; log: Walrus; topic: Topic<string
 const json = async (dir: string, words: string) =>
   JSON.parse((await walrus([...words.split(' '), '--dir', dir, '--json'])).stdout)
 
-const conflict = (field: string) => ({
-  code: 'INVALID_ARGUMENT',
-  field,
-  message: expect.stringContaining('deprecated alias'),
-})
-
-test('read and peek take limit and bytesMax, or their old names, but not two different values', async () => {
+test('read and peek take limit and bytesMax', async () => {
   const { topic } = await filled()
-  const options = [{ limit: 2 }, { max: 2 }, { limit: 2, max: 2 }, { bytesMax: 16 }, { maxBytes: 16 }]
+  const options = [{ limit: 2 }, { bytesMax: 16 }]
   for (const [index, limits] of options.entries()) {
     const consumer = topic.consumer(`g${index}`)
     await consumer.seek('start')
     expect(await consumer.peek(limits)).toHaveLength(2)
     expect(await consumer.read(limits)).toHaveLength(2)
   }
-  const consumer = topic.consumer('g')
-  await expect(consumer.read({ limit: 1, max: 2 })).rejects.toMatchObject(conflict('limit'))
-  await expect(consumer.peek({ bytesMax: 0, maxBytes: 2 })).rejects.toMatchObject(conflict('bytesMax'))
-  await expect(consumer.peek({ size: 1 } as object)).rejects.toThrow(/the options are limit, bytesMax, signal$/)
 })
 
-test('transform takes recordsMax or max, but not two different values', async () => {
+test('transform puts at most recordsMax inputs in a transaction', async () => {
   const { log, topic } = await filled()
-  for (const name of ['recordsMax', 'max']) {
-    const output = await log.topic(name, { codec: 'utf8' })
-    await topic.consumer(name, { follow: false }).transform(({ value }, tx) => tx.append(output, value), { [name]: 1 })
-    const counts = []
-    for await (const batch of output.read()) counts.push(batch.count)
-    expect(counts).toEqual([1, 1, 1, 1, 1])
-  }
-  const both = topic.consumer('both').transform(() => {}, { recordsMax: 1, max: 2 })
-  await expect(both).rejects.toMatchObject(conflict('recordsMax'))
+  const output = await log.topic('output', { codec: 'utf8' })
+  await topic.consumer('g', { follow: false }).transform(({ value }, tx) => tx.append(output, value), { recordsMax: 1 })
+  const counts = []
+  for await (const batch of output.read()) counts.push(batch.count)
+  expect(counts).toEqual([1, 1, 1, 1, 1])
 })
 
 test('a record has its key as text, and its value or null', async () => {
@@ -71,26 +57,26 @@ test('a record has its key as text, and its value or null', async () => {
   ])
 })
 
-test('scheduled records have both names of their times, and both verbs cancel them', async () => {
+test('scheduled records have their times, and can be cancelled', async () => {
   const { dir, log, topic } = await filled()
-  const due = { dueAt: LATER, dueMs: LATER }
+  const due = { dueAt: LATER }
   expect(await topic.schedule('v', { id: 'a', key: 'ädä', at: LATER })).toEqual({ id: 'a', ...due, status: 'created' })
   const [pending] = (await topic.scheduled()).records
   expect(pending).toMatchObject({ ...due, keyText: 'ädä', valueOrNull: 'v' })
   expect(Object.keys(pending)).not.toContain('keyText')
-  const timeline = [{ at: LATER, timeMs: LATER }]
+  const timeline = [{ at: LATER }]
   expect(await findKey(log, 'ädä')).toMatchObject({ timeline })
   expect(await json(dir, 'find ädä')).toMatchObject({ timeline })
   const at = Date.now()
   await topic.schedule('v', { id: 'b', everyMs: DAY_MS, at })
-  const records = [{ lastAt: at, lastMs: at }, due]
+  const records = [{ lastAt: at }, due]
   await expect.poll(() => topic.scheduled()).toMatchObject({ records })
   expect(await json(dir, 'scheduled list t')).toMatchObject({ records })
-  expect([await topic.cancelScheduled('a'), await topic.unschedule('b')]).toEqual([true, true])
-  expect([await topic.unschedule('a'), await topic.cancelScheduled('b')]).toEqual([false, false])
+  expect([await topic.cancelScheduled('a'), await topic.cancelScheduled('b')]).toEqual([true, true])
+  expect([await topic.cancelScheduled('a'), await topic.cancelScheduled('b')]).toEqual([false, false])
 })
 
-test('records in flight have their keys as text, and dead letters have both names of their times', async () => {
+test('records in flight have their keys as text, and dead letters have their times', async () => {
   const { dir, log, topic } = await filled()
   const consumer = topic.consumer('g')
   await consumer.lag()
@@ -101,30 +87,14 @@ test('records in flight have their keys as text, and dead letters have both name
   await running
   const { errors, letters } = await (await log.topic('failed')).deadLetters()
   const at = letters[0].record.timestamp
-  const times = [{ firstAt: at, lastAt: at, firstMs: at, lastMs: at }]
+  const times = [{ firstAt: at, lastAt: at }]
   expect(errors).toMatchObject(times)
   expect(await json(dir, 'dead-letters failed')).toMatchObject({ errors: times })
 })
 
-test('a config and published statistics have both names of their times, and their files keep the old one', async () => {
-  const { dir, log, topic } = await filled()
-  const { name, createdMs, ...settings } = topic.config
-  expect([topic.config.createdAt, (await log.topics())[0].createdAt]).toEqual([createdMs, createdMs])
-  expect((await log.topic('copy', settings)).config.codec).toBe('utf8')
-  expect((await json(dir, `topic describe ${name}`)).config).toMatchObject({ createdAt: createdMs, createdMs })
-  await topic.alter({ segmentEntries: 10 })
-  expect(fs.readFileSync(path.join(log.directory, 't/topic.json'), 'utf8')).not.toContain('createdAt')
-  await expect.poll(() => log.publishedStats(), { timeout: 20_000 }).toBeDefined()
-  const { at, timeMs } = (await log.publishedStats())!
-  expect(at).toBe(timeMs)
-  expect(JSON.parse(fs.readFileSync(path.join(log.directory, 'stats.json'), 'utf8'))).not.toHaveProperty('at')
-})
-
 test.each([
   ['recovery', 'truncate'],
-  ['recovery', 'tail'],
   ['--repair', 'truncate'],
-  ['--repair', 'cut'],
 ] as const)('%s %s ends the log at the first damage', async (how, word) => {
   const { dir, log } = await filled()
   await log.close()
@@ -136,13 +106,4 @@ test.each([
     expect((await walrus(['verify', how, word, '--dir', dir])).stdout).toContain('--repair truncate')
   await using repaired = await Walrus.open(dir, how === 'recovery' ? { recovery: word } : {})
   expect((await repaired.topic('t')).offsets()).toEqual([{ partition: 0, first: 0, next: 2 }])
-})
-
-test('an unknown way to repair is refused with the new names', async () => {
-  const dir = temporaryDirectory()
-  await expect(Walrus.open(dir, { recovery: 'cut' as never })).rejects.toThrow(
-    '"strict", "truncate" or "skip"; got "cut"',
-  )
-  const { code, stderr } = await walrus(['verify', '--repair', 'tail', '--dir', dir])
-  expect([code, stderr]).toEqual([2, expect.stringContaining('truncate, skip')])
 })

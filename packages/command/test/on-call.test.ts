@@ -98,18 +98,18 @@ test('the commands find and repair a missing invoice while the application runs'
   const calendar = { cron: '0 2 1 * *', timeZone: 'Europe/Berlin', missed: 'each' } as const
   await reports.schedule('report', { id: odd, key: 'k', ...calendar, at: Date.UTC(2100, 0, 1) })
   await reports.schedule('once', { id: 'once', afterMs: 2 * DAY_MS })
-  const lastMs = Date.now()
-  await sweeps.schedule('sweep', { id: 'daily', everyMs: DAY_MS, at: lastMs })
+  const lastAt = Date.now()
+  await sweeps.schedule('sweep', { id: 'daily', everyMs: DAY_MS, at: lastAt })
   await expect.poll(() => valuesIn(sweeps)).toEqual(['sweep'])
-  await expect.poll(async () => (await sweeps.scheduled()).records[0].lastMs).toBe(lastMs)
-  const daily = { topic: 'sweeps', id: 'daily', everyMs: DAY_MS, missed: 'one', dueMs: lastMs + DAY_MS, lastMs }
-  const monthly = { topic: 'reports', id: odd, ...calendar, dueMs: Date.UTC(2100, 0, 1, 1) }
+  await expect.poll(async () => (await sweeps.scheduled()).records[0].lastAt).toBe(lastAt)
+  const daily = { topic: 'sweeps', id: 'daily', everyMs: DAY_MS, missed: 'one', dueAt: lastAt + DAY_MS, lastAt }
+  const monthly = { topic: 'reports', id: odd, ...calendar, dueAt: Date.UTC(2100, 0, 1, 1) }
   expect(await json('scheduled list --recurring')).toMatchObject({ count: 2, records: [daily, monthly], failures: [] })
   expect(await json('scheduled list --limit 2')).toMatchObject({ count: 3, records: [daily, { id: 'once' }] })
   const schedule = '0 2 1 * * (Europe/Berlin)'
   const rows = (await text('scheduled list --recurring')).split('\n').map((line) => line.split(/ *│ */).slice(1, -1))
   expect(rows.filter((cells) => cells.length > 0).slice(1)).toEqual([
-    ['sweeps', 'daily', 'every 1 d', new Date(daily.dueMs).toJSON(), new Date(lastMs).toJSON(), 'one'],
+    ['sweeps', 'daily', 'every 1 d', new Date(daily.dueAt).toJSON(), new Date(lastAt).toJSON(), 'one'],
     ['reports', escaped, schedule, '2100-01-01T01:00:00.000Z', 'never', 'each'],
   ])
   expect(await text('scheduled list reports --key k')).toBe(

@@ -131,7 +131,7 @@ it('tokens are listed, extended, replaced and revoked', async () => {
     {
       name: 'shop',
       rights: { produce: ['carts.inbox', 't'], consume: ['carts.answers'] },
-      tokens: [{ expiresMs: expect.any(Number) }, { expiresMs: null }],
+      tokens: [{ expiresAt: expect.any(Number) }, { expiresAt: null }],
     },
   ])
   expect(listed).not.toContain(old.slice(-20))

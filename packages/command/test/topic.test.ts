@@ -64,16 +64,12 @@ test('an attempt to change a log that an application has locked fails with advic
   })
 })
 
-test('--replicas and --copies are aliases, and must not be given different values', async () => {
+test('--replicas is set by create and alter, and shown by describe', async () => {
   const dir = temporaryDirectory()
   const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])
   const jsonOf = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout)
-  expect(await jsonOf('create trips --replicas 2')).toMatchObject({ replicas: 2, config: { copies: 2 } })
-  expect(await jsonOf('alter trips --copies 1')).toMatchObject({ replicas: 1, config: { copies: 1 } })
-  expect(await run('alter trips --replicas 2 --copies 3')).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('INVALID_ARGUMENT'),
-  })
+  expect(await jsonOf('create trips --replicas 2')).toMatchObject({ replicas: 2, config: { replicas: 2 } })
+  expect(await jsonOf('alter trips --replicas 1')).toMatchObject({ replicas: 1, config: { replicas: 1 } })
   const { stdout } = await run('describe trips')
   expect(stdout.match(/(replicas|copies)\s+│ \d/g)).toEqual([expect.stringMatching(/^replicas.*1$/)])
 })

@@ -68,7 +68,7 @@ describe('walrus verify', () => {
       expect(beside).toMatchObject({ code: 0, stderr: '' })
       expect(beside.stdout).toMatch(/^intact {2}two: 5 records.*\nintact {2}three/)
       expect((await walrus(['verify', 'one', '--dir', dir])).code).toBe(1)
-      const locked = await walrusProcess(['verify', '--repair', 'cut', '--dir', dir])
+      const locked = await walrusProcess(['verify', '--repair', 'truncate', '--dir', dir])
       expect(locked.code).toBe(1)
       expect(locked.stderr).toMatch(new RegExp(`^LOCKED: .*\\b${process.pid}\\b`))
       const dumped = await walrus(['dump', path.join(dir, 'default/two/0', FIRST), '--json'])

@@ -41,21 +41,8 @@ interface Wording {
   confidential?: readonly string[]
 }
 
-/** Options that work, but are deprecated or internal. */
-const UNLISTED = [
-  'batch',
-  'commitEvery',
-  'copies',
-  'destination',
-  'inFlight',
-  'isCommand',
-  'isGuest',
-  'mailbox.bytes',
-  'mustExist',
-  'max',
-  'maxBytes',
-  'timeout',
-]
+/** Internal options, which errors do not list. */
+const UNLISTED = ['destination', 'isCommand', 'isGuest', 'mustExist']
 
 /** Returns the options with their defaults. Throws `INVALID_ARGUMENT`, whose `field` names the wrong option. */
 export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, wording: Wording = {}): Filled {
@@ -71,30 +58,13 @@ export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, w
   throw error
 }
 
-/** Returns the option `name`, or else its deprecated `alias`. Throws `INVALID_ARGUMENT` if both are given and differ. */
-export function optionOrAlias<Options, Name extends keyof Options & string>(
-  options: Options,
-  name: Name,
-  alias: keyof Options & string,
-  remedy = '',
-): Options[Name] {
-  const value = options[name]
-  const old = options[alias] as Options[Name]
-  if (value === undefined || old === undefined || value === old) return value ?? old
-  throw invalid(
-    name,
-    `${name} is ${shown(value)}, but its deprecated alias ${alias} is ${shown(old)}; remove ${alias}${remedy}`,
-  )
-}
-
 /** Pass the function's name as `call` if the option's name alone is ambiguous. */
 export function invalidOption(field: string, wanted: string, value: unknown, call?: string): WalrusError {
   return invalid(field, `${field} must be ${wanted}; got ${shown(value)}`, call)
 }
 
 export function unknownOption(name: string, known: readonly string[], call?: string, field = name): WalrusError {
-  const within = name.slice(0, name.lastIndexOf('.') + 1)
-  const listed = known.filter((option) => !UNLISTED.includes(option) && !UNLISTED.includes(within + option))
+  const listed = known.filter((option) => !UNLISTED.includes(option))
   const which = /^[\w.-]{1,80}$/.test(name) && !looksSecret(name) ? name : 'of that name'
   const message = `there is no option ${which}; the options are ${listed.join(', ')}`
   return invalid(looksSecret(field) ? which : field, message, call)

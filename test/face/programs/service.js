@@ -14,7 +14,7 @@ await new Promise((resolve) => {
   const onRecords = ([{ value }]) => (value < 4 ? undefined : new Promise(() => resolve(undefined)))
   void walrus
     .spawn(defineActor(() => ({ onRecords })))
-    .then((actor) => walrus.subscribe(topic, actor, { group: 'fed', batch: 1, commitEvery: 1 }))
+    .then((actor) => walrus.subscribe(topic, actor, { group: 'fed', recordsMax: 1, checkpoint: { every: 1 } }))
 })
 const bob = await walrus.spawn(account, { name: 'bob' })
 process.send?.({ values, balance: await bob.ask.deposit(7) })

@@ -62,12 +62,6 @@ export type EntitiesOptions<Args = unknown> = {
   durability?: Exclude<TopicOptions['durability'], 'none'> | undefined
   /** In a cluster, the number of replicas of the entities' topics. Default: 3. */
   replicas?: number | undefined
-  /**
-   * The same as `replicas`.
-   *
-   * @deprecated Use `replicas`.
-   */
-  copies?: number | undefined
   /** Segment size of the events topic, in bytes. Default: as for any topic of the log. */
   segmentBytes?: number | undefined
   /** Compression of the events topic. Default: as for any topic of the log. */
@@ -103,7 +97,6 @@ const entitiesOptions = z.later(() => {
     supervision: checkedSeparately<SupervisionOptions>(),
     durability: checkedSeparately<EntitiesOptions['durability']>(),
     replicas: checkedSeparately<number>(),
-    copies: checkedSeparately<number>(),
     segmentBytes: checkedSeparately<number>(),
     compression: checkedSeparately<TopicOptions['compression']>(),
     signal: z.optional(abortSignal()),
@@ -117,9 +110,9 @@ export type FilledEntitiesOptions = Omit<EntitiesOptions, Defaulted | 'signal'> 
 
 export function checkEntitiesOptions(options: EntitiesOptions): FilledEntitiesOptions {
   const { signal: _, ...settings } = checkOptions(entitiesOptions(), options)
-  const { topic, supervision, durability, segmentBytes, compression, replicas, copies } = settings
+  const { topic, supervision, durability, segmentBytes, compression, replicas } = settings
   checkName('topic', topic)
-  if (checkTopicOptions({ durability, segmentBytes, compression, replicas, copies }).durability === 'none')
+  if (checkTopicOptions({ durability, segmentBytes, compression, replicas }).durability === 'none')
     throw invalid(
       'durability',
       "answered messages must survive a crash, which 'none' does not guarantee; use 'os' or 'disk'",

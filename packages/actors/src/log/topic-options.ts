@@ -79,12 +79,6 @@ export type TopicOptions = {
   bufferBytes?: number | null | undefined
   /** The number of replicas in a cluster. A single-host log only records the number. Default: 3. */
   replicas?: number | undefined
-  /**
-   * The same as `replicas`.
-   *
-   * @deprecated Use `replicas`.
-   */
-  copies?: number | undefined
   /** Set by journals and entities, whose topics reject retention, compaction and trims. `null` makes it an ordinary topic. Default: none. */
   owner?: TopicOwner | null | undefined
 }
@@ -115,7 +109,6 @@ const alterOptions = z.later(() =>
     deleteGraceMs: z.optional(z.whole(0)),
     bufferBytes: z.optional(z.nullable(z.whole(1))),
     replicas: z.optional(z.whole(1, REPLICAS_MAX)),
-    copies: z.optional(z.whole(1, REPLICAS_MAX)),
   }),
 )
 

@@ -1,4 +1,4 @@
-import { checkOptions, optionOrAlias } from '@walrus-log/core'
+import { checkOptions } from '@walrus-log/core'
 import { abortSignal } from '../log/common/call-options.js'
 import type { ConsumeFrom } from '../log/common/read-range.js'
 import { position } from '../log/common/read-range.js'
@@ -13,28 +13,10 @@ export type SubscribeOptions = {
   method?: string | undefined
   /** Limit on records per message. Default: 100. */
   recordsMax?: number | undefined
-  /**
-   * The same as `recordsMax`.
-   *
-   * @deprecated Use `recordsMax`.
-   */
-  batch?: number | undefined
   /** Limit on unanswered messages. Default: 4. */
   inFlightMax?: number | undefined
-  /**
-   * The same as `inFlightMax`.
-   *
-   * @deprecated Use `inFlightMax`.
-   */
-  inFlight?: number | undefined
   /** How often the cursors are committed. Default: `{ every: 1000 }`. */
   checkpoint?: SubscriptionCheckpoint | undefined
-  /**
-   * The same as `checkpoint: { every }`.
-   *
-   * @deprecated Use `checkpoint: { every }`.
-   */
-  commitEvery?: number | undefined
   /** Where the group starts in a partition for which it has no cursor, as for a consumer. Default: `'start'`. */
   from?: ConsumeFrom | undefined
   /**
@@ -62,12 +44,9 @@ const subscribeOptions = z.later(() =>
   z.optionsOf<SubscribeOptions>()({
     group: z.string(),
     method: z._default(z.string().check(z.minLength(1)), 'onRecords'),
-    recordsMax: z.optional(z.whole(1)),
-    batch: z.optional(z.whole(1)),
+    recordsMax: z._default(z.whole(1), RECORDS_MAX),
     inFlightMax: z.optional(z.whole(1)),
-    inFlight: z.optional(z.whole(1)),
     checkpoint: z.optional(z.strictObject({ every: z.whole(1) })),
-    commitEvery: z.optional(z.whole(1)),
     from: z._default(position(), 'start'),
     name: z.optional(memberName()),
     signal: z.optional(abortSignal()),
@@ -76,18 +55,9 @@ const subscribeOptions = z.later(() =>
 
 export type FilledSubscribeOptions = ReturnType<typeof checkSubscribeOptions>
 
-/** Returns the options under their current names, with their defaults. */
+/** Returns the options with their defaults. */
 export function checkSubscribeOptions(options: SubscribeOptions, inFlightDefault = IN_FLIGHT_MAX) {
   const given = checkOptions(subscribeOptions(), options)
-  const every = optionOrAlias(
-    { ...given, 'checkpoint.every': given.checkpoint?.every },
-    'checkpoint.every',
-    'commitEvery',
-  )
-  return {
-    ...given,
-    recordsMax: optionOrAlias(given, 'recordsMax', 'batch') ?? RECORDS_MAX,
-    inFlightMax: optionOrAlias(given, 'inFlightMax', 'inFlight') ?? inFlightDefault,
-    checkpoint: { every: every ?? CHECKPOINT_EVERY },
-  }
+  const { inFlightMax = inFlightDefault, checkpoint = { every: CHECKPOINT_EVERY } } = given
+  return { ...given, inFlightMax, checkpoint }
 }

@@ -79,12 +79,6 @@ export interface SubscriptionNode extends Omit<SubscriptionSnapshot, 'ref'> {
 export interface ActorSystemSnapshot {
   /** When the snapshot was taken, in milliseconds since 1970. */
   at: number
-  /**
-   * The same as `at`.
-   *
-   * @deprecated Use `at`.
-   */
-  timeMs: number
   /** The top-level actors. If the system has a log, the last is `/$log`, with the log's own threads. */
   actors: ActorNode[]
   /** All threads with actors, including the application's own. */
@@ -93,12 +87,6 @@ export interface ActorSystemSnapshot {
   subscriptions: SubscriptionNode[]
   /** The undelivered messages of all threads since the system started. */
   undelivered: UndeliveredCounts
-  /**
-   * The same as `undelivered`.
-   *
-   * @deprecated Use `undelivered`.
-   */
-  deadLetters: UndeliveredCounts
   /** The log's own threads, if the system has a log. */
   log?: LogSnapshot | undefined
 }
@@ -119,12 +107,10 @@ export function systemSnapshot(
 ): ActorSystemSnapshot {
   return {
     at,
-    timeMs: at,
     actors: treeOf(answers),
     threads: answers.map(threadOf),
     subscriptions: subscriptionsOf(answers),
     undelivered,
-    deadLetters: undelivered,
   }
 }
 

@@ -14,7 +14,7 @@ export interface ActorSystemHandle {
   /**
    * The memory that all threads of the system share.
    *
-   * @released
+   * @internal
    */
   buffers: ActorBuffers
   /** Whether the system has a listener for actor events. */

@@ -72,7 +72,7 @@ export class TestLog {
 
 /** A topic of a `TestLog`. */
 export class TestTopic {
-  /** @released */
+  /** @internal */
   readonly config = {}
   /** The records of all completed appends, except those that were trimmed. */
   readonly records: TestRecord[] = []
@@ -85,12 +85,12 @@ export class TestTopic {
   /**
    * The only producer that may append.
    *
-   * @released
+   * @internal
    */
   owner: TestProducer | undefined
   /** The topic's name. */
   readonly name: string
-  /** @released */
+  /** @internal */
   readonly log: TestLog
 
   constructor(name: string, log: TestLog) {
@@ -98,12 +98,12 @@ export class TestTopic {
     this.log = log
   }
 
-  /** @released */
+  /** @internal */
   producer(): TestProducer {
     return new TestProducer(this)
   }
 
-  /** @released */
+  /** @internal */
   offsets(): object[] {
     return [{ partition: 0, first: this.first, next: this.next }]
   }
@@ -120,7 +120,7 @@ export class TestTopic {
     while (this.records.length > 0 && this.records[0].offset < before) this.records.shift()
   }
 
-  /** @released */
+  /** @internal */
   async *read({ from }: { from: number }) {
     for (const record of this.records.filter(({ offset }) => offset >= from)) {
       yield Object.assign([record], { producerId: 7, baseOffset: record.offset })

@@ -122,10 +122,6 @@ export class TestSystem {
   }
 
   /** @internal */
-  kernel(thread?: number): Kernel
-  /** @released */
-  // biome-ignore lint/suspicious/noExplicitAny: the kernel's types are not published.
-  kernel(thread?: number): any
   kernel(thread = 0): Kernel {
     const found = this.#threads.get(thread)
     if (found !== undefined) return found.kernel
@@ -200,7 +196,7 @@ export class TestSystem {
   /**
    * Runs everything that is due at `nowMs`. For tests that use `dueMs` to move the clocks of several systems together.
    *
-   * @released
+   * @internal
    */
   async runAt(nowMs: number): Promise<void> {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
@@ -210,7 +206,7 @@ export class TestSystem {
   /**
    * When the system next has work to do, if there is no outside input.
    *
-   * @released
+   * @internal
    */
   get dueMs(): number {
     return this.#nextDueMs()
@@ -277,14 +273,14 @@ export class TestSystem {
   /**
    * Makes a thread hang, or lets it continue.
    *
-   * @released
+   * @internal
    */
   pauseThread(thread: number, isPaused: boolean): void {
     const found = this.#threads.get(thread)
     if (found !== undefined) found.isPaused = isPaused
   }
 
-  /** @released */
+  /** @internal */
   hasThread(thread: number): boolean {
     return this.#threads.has(thread)
   }
@@ -297,7 +293,7 @@ export class TestSystem {
   /**
    * Like `close`, but the caller advances the clock.
    *
-   * @released
+   * @internal
    */
   async stopAll(): Promise<void> {
     for (const thread of [...this.#threads.values()].reverse()) await thread.kernel.stopAll()

@@ -43,7 +43,6 @@ export const METRICS: readonly Metric[] = [
   { name: 'walrus_subscription_lag_records', help: 'Records that no actor has handled', isCounter: false },
   { name: 'walrus_subscription_handled_total', help: 'Records that actors have handled', isCounter: true },
   { name: 'walrus_actor_undelivered_total', help: 'Messages that no actor has handled, by reason', isCounter: true },
-  { name: 'walrus_actor_dead_letters_total', help: 'Deprecated: use walrus_actor_undelivered_total', isCounter: true },
   { name: 'walrus_reminders_failing', help: 'Reminders whose last try has failed, by entity type', isCounter: false },
   { name: 'walrus_reminders_overdue', help: 'Reminders that are over a minute late, by entity type', isCounter: false },
   // A cluster node reports its log under the same names, per partition.
@@ -136,7 +135,6 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   }
   for (const [reason, count] of Object.entries(snapshot.undelivered.byReason)) {
     add('walrus_actor_undelivered_total', count, { reason })
-    add('walrus_actor_dead_letters_total', count, { reason })
   }
   for (const { writer, records, bytes, syncs, ackLatencyMs } of snapshot.log?.writers ?? []) {
     add('walrus_log_records_total', records, { writer })

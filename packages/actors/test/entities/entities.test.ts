@@ -500,5 +500,5 @@ test('invalid options, definitions and keys are rejected, and the error names th
   await tallies.close()
   await expectRefusal(() => tallies.get('a').tell.add(1), 'CLOSED')
   const senderOnly = await walrus.entities(definition, { ...SMALL, threads: 0 })
-  await expectRefusal(senderOnly.get('a').ask.with({ timeout: 1 }).sum(), 'ASK_TIMEOUT')
+  await expectRefusal(senderOnly.get('a').ask.with({ timeoutMs: 1 }).sum(), 'ASK_TIMEOUT')
 })

@@ -10,4 +10,4 @@ export function openCustomers(walrus: Walrus, options: Partial<EntitiesOptions<u
 }
 
 /** A timeout that is long enough for a busy machine. */
-export const PATIENT = { timeout: 60_000 }
+export const PATIENT = { timeoutMs: 60_000 }

@@ -34,7 +34,11 @@ test('a subscription retry that was scheduled while the clock was ahead is due w
   withTestKit(async (kit) => {
     const { open, seen, rung } = diaryOf()
     const subscribe = async (): Promise<void> => {
-      await kit.walrus.subscribe('notes', await open(kit.walrus), { group: 'g', method: 'ring', commitEvery: 1 })
+      await kit.walrus.subscribe('notes', await open(kit.walrus), {
+        group: 'g',
+        method: 'ring',
+        checkpoint: { every: 1 },
+      })
     }
     await (await kit.walrus.topic('notes', { codec: 'utf8' })).producer().append('note', { key: 'a' })
     await aYearAhead(async () => {
@@ -54,7 +58,7 @@ test('a failed tell emits a warning with the cause', async () => {
   await using walrus = await Walrus.open(temporaryDirectory(), { writerThreadsMax: 1 })
   const diary = (await diaryOf().open(walrus)).get('a')
   diary.tell.setAndFail('x')
-  await diary.ask.with({ timeout: 60_000 }).notes()
+  await diary.ask.with({ timeoutMs: 60_000 }).notes()
   expect(warnings).toEqual([expect.stringMatching(/diaries\/a has failed.*told to fail/)])
 })
 
@@ -356,7 +360,7 @@ describe('deleting an entity', () => {
       const diaries = await diaryOf({ wait: () => new Promise(() => {}) }).open(kit.walrus)
       await diaries.get('a').ask.write('old')
       diaries.get('a').tell.writeSlowly('never')
-      await kit.until(diaries.delete('a', { timeout: 60_000 }))
+      await kit.until(diaries.delete('a', { timeoutMs: 60_000 }))
       expect(await diaries.get('a').ask.notes()).toEqual([])
     }))
 

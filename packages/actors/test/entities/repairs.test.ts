@@ -237,7 +237,7 @@ describe('while the entity type is not running', () => {
       reader.delete('nobody'),
       reader.runReminder('a', 'a'),
       stored.runReminder('a', 1 as never),
-      stored.delete('a', { timeout: -1 }),
+      stored.delete('a', { timeoutMs: -1 }),
       stored.reminders({ only: 'all' as never }),
       stored.reminders({ limit: -1 }),
       stored.reminders({ signal }),

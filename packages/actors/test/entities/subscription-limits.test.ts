@@ -62,7 +62,7 @@ test.each([
         ? await walrus.subscribe('jobs', await entities(), { group: 'g', retryMs: [], deadLetters: 'dead' })
         : await walrus.subscribe('jobs', await walrus.spawn(defineActor<Worker>(() => ({ onRecords }))), {
             group: 'g',
-            batch: 1,
+            recordsMax: 1,
           })
     await kit.advance(100)
     expect(await kit.until(subscription.stop({ deadlineMs: 200 }), 200)).toEqual({ reason: 'stopped' })

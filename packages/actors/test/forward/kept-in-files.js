@@ -21,7 +21,7 @@ import {
  * acknowledging, each batch whose number is in `endsAt`. The appends numbered in `refusesAt`, counted from each start of the thread, are
  * rejected.
  *
- * @type {import('#actors/index.js').MakeDestination}
+ * @type {import('#actors/log/forward/protocol/destination.js').MakeDestination}
  */
 export default function keptInFiles(data) {
   const { directory, endsAt, refusesAt } = /** @type {{ directory: string, endsAt: number[], refusesAt: number[] }} */ (

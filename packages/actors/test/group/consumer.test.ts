@@ -201,13 +201,13 @@ describe('a consumer', () => {
     expect(outcomes).toMatchObject([{ code: 'SEGMENT_CORRUPT' }, Array(10).fill({ partition: 1 })])
   })
 
-  test('limits a read by maxBytes, but returns at least one record', async () => {
+  test('limits a read by bytesMax, but returns at least one record', async () => {
     const topic = await newTopic(0)
     const producer = topic.producer()
     for (const length of [10, 10, 10, 3_000_000, 10]) await producer.append('x'.repeat(length))
     const consumer = topic.consumer('g')
-    const lengths = async (maxBytes: number): Promise<number[]> =>
-      (await consumer.read({ maxBytes })).map(({ value }) => value.length)
+    const lengths = async (bytesMax: number): Promise<number[]> =>
+      (await consumer.read({ bytesMax })).map(({ value }) => value.length)
     expect(await lengths(25)).toEqual([10, 10])
     expect(await lengths(25)).toEqual([10])
     expect(await lengths(25)).toEqual([3_000_000])
@@ -343,7 +343,7 @@ describe('a consumer', () => {
   test('waits in read({ wait: true }) until a record arrives, the consumer is closed, or the signal aborts', async () => {
     const topic = await newTopic(0)
     const consumer = topic.consumer('g', { checkpoint: { every: 10 } })
-    const waiting = consumer.read({ max: 2, wait: true })
+    const waiting = consumer.read({ limit: 2, wait: true })
     await topic.producer().appendBatch(['a', 'b', 'c'])
     expect((await waiting).map(({ value }) => value)).toEqual(['a', 'b'])
     const stop = new AbortController()
@@ -382,7 +382,7 @@ describe('a consumer', () => {
       // The peek buffers the records, so the read needs a fixed number of ticks.
       await consumer.peek()
       const stop = new AbortController()
-      const read = consumer.read({ max: 2, signal: stop.signal }).then(valuesOf, ({ message }) => message)
+      const read = consumer.read({ limit: 2, signal: stop.signal }).then(valuesOf, ({ message }) => message)
       for (let tick = 0; tick < ticks; tick++) await (tick < 100 ? null : turn())
       stop.abort(new Error('enough'))
       const outcome = await read
@@ -433,7 +433,7 @@ test.each([1, 3])(
     for (let runs = 0; done.length < 30; runs++) {
       await using consumer = topic.consumer('g', { checkpoint: { every: 100 } })
       for (let calls = 0; calls < 4; calls++) {
-        const records = await consumer.read({ max: 5 })
+        const records = await consumer.read({ limit: 5 })
         let count = 0
         try {
           for (; count < records.length; count++) await bill(records[count].value)

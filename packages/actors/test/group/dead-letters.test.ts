@@ -43,7 +43,7 @@ async function pendingOf(letters: Topic<number>, filter: DeadLetterFilter = {}):
   return (await letters.deadLetters(filter)).letters.map(({ record }) => record.value)
 }
 
-const times = (firstAt: number, lastAt: number) => ({ firstAt, lastAt, firstMs: firstAt, lastMs: lastAt })
+const times = (firstAt: number, lastAt: number) => ({ firstAt, lastAt })
 
 const MIXED: Letter[] = [
   { key: 'a', error: 'no account 17' },

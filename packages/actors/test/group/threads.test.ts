@@ -227,7 +227,7 @@ describe('consumers of one group in several threads', () => {
     await append(topic, 0, 8)
     const links = GroupLinks.local(walrus.handle().host)!
     const service = links.service as GroupService
-    const { createdMs } = topic.config
+    const { createdAt: createdMs } = topic.config
     const from = new Date(Date.now() + 60_000)
     links.add({ client: 200, life: 1 }, () => {})
     let hasJoined = false

@@ -314,7 +314,7 @@ describe('a handler that throws', () => {
   test('leaves the state intact if the actor is resumed', async () => {
     const log = new TestLog()
     const system = new TestSystem({ seed: SEED, walrus: log })
-    const options = { name: 'a', supervision: { onFailure: 'resume' }, mailbox: { bytes: 1_000_000 } } as const
+    const options = { name: 'a', supervision: { onFailure: 'resume' }, mailbox: { bytesMax: 1_000_000 } } as const
     const account = system.spawn(accountOf(), options)
     await system.until(account.ask.deposit(1))
     await expect(system.until(account.ask.fail(5))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })

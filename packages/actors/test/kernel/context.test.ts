@@ -469,7 +469,7 @@ describe('context.forward()', () => {
           if (n === 0) front.tell.take(2)
         },
       })),
-      { mailbox: { bytes: 1 } },
+      { mailbox: { bytesMax: 1 } },
     )
     const front = system.spawn(
       defineActor<Worker & { wait(n: number): void }>(({ forward }) => ({
@@ -647,7 +647,7 @@ describe('spawning by URL', () => {
     const spawn = (options: object) => () => system.spawn(one, options)
     expect(spawn({ nam: 'x' })).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'nam' }))
     expect(spawn({ name: 'a/b' })).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'name' }))
-    expect(spawn({ mailbox: { bytes: 0 } })).toThrow(expect.objectContaining({ field: 'mailbox.bytes' }))
+    expect(spawn({ mailbox: { bytesMax: 0 } })).toThrow(expect.objectContaining({ field: 'mailbox.bytesMax' }))
     expect(spawn({ supervision: { onFailure: 'retry' } })).toThrow(
       expect.objectContaining({ field: 'supervision.onFailure' }),
     )

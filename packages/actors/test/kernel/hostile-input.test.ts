@@ -87,7 +87,7 @@ describe('invalid input', () => {
         () => tell.with({ onFull: 'drop' } as never),
         `tell.with: onFull must be one of "wait", "block", "fail"; got "drop"`,
       ],
-      [() => ask.with({ timeout: 0 }), 'ask.with: timeout must be a number of milliseconds above 0; got 0'],
+      [() => ask.with({ timeoutMs: 0 }), 'ask.with: timeoutMs must be a number of milliseconds above 0; got 0'],
       [() => system.spawn(idle, { stashMax: 0.5 }), 'spawn: stashMax must be an integer of at least 0; got 0.5'],
       [
         () => system.spawn(idle, { mailbox: { byte: 1 } } as never),

@@ -115,7 +115,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const system = open()
     const probe = system.probe<{ slow(): number }>(at)
     const ref = system.refIn(from, probe.ref)
-    const asked = ref.ask.with({ timeout: 100 }).slow()
+    const asked = ref.ask.with({ timeoutMs: 100 }).slow()
     const failed = expect(asked).rejects.toMatchObject({ code: 'ASK_TIMEOUT' })
     await system.advance(99)
     const message = await probe.expectMessage('slow')
@@ -184,7 +184,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
 
   it('reports when its mailbox is full, and when it has space again', async () => {
     const system = open()
-    const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytes: 1000 } }))
+    const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytesMax: 1000 } }))
     let sent = 0
     while (ref.tell.add(1)) sent++
     expect(sent).toBeGreaterThan(2)
@@ -204,7 +204,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const system = open()
     const got: string[] = []
     const taker = defineActor<{ take(word: string): void }>(() => ({ take: (word) => void got.push(word) }))
-    const ref = system.refIn(from, system.spawnIn(at, taker, { mailbox: { bytes: 200 } }))
+    const ref = system.refIn(from, system.spawnIn(at, taker, { mailbox: { bytesMax: 200 } }))
     while (ref.tell.take('told')) {}
     const waits = [ref.tell.with({ onFull: 'wait' }).take('first'), ref.tell.with({ onFull: 'wait' }).take('second')]
     let isThird = false
@@ -221,7 +221,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
 
   it('is not ready until the messages that wait for space have been sent', async () => {
     const system = open()
-    const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytes: 1000 } }))
+    const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytesMax: 1000 } }))
     while (ref.tell.add(1)) {}
     const waited = ref.tell.with({ onFull: 'wait' }).add(1)
     // These steps free enough mailbox space for a message or two, but not enough to wake the waiting sender.
@@ -245,8 +245,8 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const ref = open().spawn(tally, { args: { start: 0 } })
     const wrong = (field: string) => expect.objectContaining({ code: 'INVALID_ARGUMENT', field })
     expect(() => ref.tell.with({ onFull: 'drop' as 'fail' })).toThrow(wrong('onFull'))
-    expect(() => ref.ask.with({ timeout: Number.NaN })).toThrow(wrong('timeout'))
-    expect(() => ref.ask.with({ timeout: 0 })).toThrow(wrong('timeout'))
+    expect(() => ref.ask.with({ timeoutMs: Number.NaN })).toThrow(wrong('timeoutMs'))
+    expect(() => ref.ask.with({ timeoutMs: 0 })).toThrow(wrong('timeoutMs'))
     expect(() => ref.ask.with({ signal: {} as AbortSignal })).toThrow(wrong('signal'))
   })
 

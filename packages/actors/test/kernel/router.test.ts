@@ -21,7 +21,7 @@ function setUp() {
     slow: () => new Promise((resolve) => gates.push(() => resolve(name))),
   }))
   const workers = Array.from({ length: THREADS }, (_, thread) =>
-    system.refIn(0, system.spawnIn(thread, worker, { name: `w${thread}`, mailbox: { bytes: 100 } })),
+    system.refIn(0, system.spawnIn(thread, worker, { name: `w${thread}`, mailbox: { bytesMax: 100 } })),
   )
   return { system, gates, worker, workers }
 }
@@ -74,7 +74,7 @@ describe('a router', () => {
     const { system, gates, workers } = setUp()
     const router = system.spawn(defineRouter<Worker>({ by: 'round-robin' }), {
       args: { routees: workers },
-      mailbox: { bytes: 1_000 },
+      mailbox: { bytesMax: 1_000 },
     })
     let sent = 0
     for (let rounds = 0; rounds < 20; rounds++) {
@@ -110,7 +110,7 @@ describe('a router', () => {
           }),
       }))
       const routees = Array.from({ length: THREADS }, (_, thread) =>
-        system.refIn(0, system.spawnIn(thread, worker, { name: `w${thread}`, mailbox: { bytes: 100 } })),
+        system.refIn(0, system.spawnIn(thread, worker, { name: `w${thread}`, mailbox: { bytesMax: 100 } })),
       )
       const router = system.spawn(defineRouter<{ work(): Promise<void> }>({ by }), { args: { routees } })
       for (let count = 0; count < 100; count++) router.tell.work()

@@ -51,7 +51,7 @@ it('every message is handled once and in order, or counted as a dead letter, whi
     const url = system.define(receiver)
     const refs: ActorRef<Receiver>[] = []
     for (let index = 0; index < RECEIVERS; index++) {
-      const options = { args: `r${index}`, mailbox: { bytes: 600 }, supervision: { pauseMs: 5, restartsMax: 3 } }
+      const options = { args: `r${index}`, mailbox: { bytesMax: 600 }, supervision: { pauseMs: 5, restartsMax: 3 } }
       if (index < 2) refs.push(system.spawn(receiver, options))
       else {
         const placed = { ...options, placement: 'shared' } as const

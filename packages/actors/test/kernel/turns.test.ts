@@ -13,7 +13,7 @@ describe('actor turns', () => {
     const kernel = system.kernel()
     const order: string[] = []
     const worker = defineActor<Worker>(({ name }) => ({ work: () => void order.push(name) }))
-    const options = { mailbox: { bytes: 1_000_000 } }
+    const options = { mailbox: { bytesMax: 1_000_000 } }
     const [busy, other] = ['busy', 'other'].map((name) => system.spawn(worker, { ...options, name }))
     for (let n = 0; n < 1_000; n++) busy.tell.work(n)
     other.tell.work(0)
@@ -94,13 +94,13 @@ describe('kernel introspection', () => {
     })
     system.spawn(parent, { name: 'parent' })
     await system.advance(1_000)
-    const { actors, actorCount, deadLetters, handled } = system.kernel().snapshot()
+    const { actors, actorCount, undelivered, handled } = system.kernel().snapshot()
     expect(actors).toMatchObject([
       { path: '/parent', state: 'running', children: 2, mailbox: 0 },
       { path: '/parent/failing', state: 'running', restarts: 1, handled: 1, mailbox: 0 },
       { path: '/parent/waiting', state: 'running', restarts: 0, handled: 1, mailbox: 2 },
     ])
-    expect({ actorCount, handled, dead: deadLetters.total }).toEqual({ actorCount: 3, handled: 2, dead: 0 })
+    expect({ actorCount, handled, dead: undelivered.total }).toEqual({ actorCount: 3, handled: 2, dead: 0 })
     expect(system.kernel().snapshot(1).actors).toHaveLength(1)
   })
 

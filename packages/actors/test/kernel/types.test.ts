@@ -26,7 +26,7 @@ describe('the types of an actor', () => {
       expectTypeOf(tally.ask.total()).toEqualTypeOf<Promise<number>>()
       expectTypeOf(tally.ask.later()).toEqualTypeOf<Promise<string>>()
       expectTypeOf(tally.ask.later('word')).toEqualTypeOf<Promise<string>>()
-      expectTypeOf(tally.ask.with({ timeout: 5 }).add(1)).toEqualTypeOf<Promise<void>>()
+      expectTypeOf(tally.ask.with({ timeoutMs: 5 }).add(1)).toEqualTypeOf<Promise<void>>()
       expectTypeOf(tally).toExtend<ActorRef<object>>()
       expectTypeOf(tally).toExtend<ActorRef<Pick<Tally, 'add'>>>()
     }

@@ -42,7 +42,7 @@ const FILES: Record<string, (topic: string) => [start: string, end: string]> = {
   "a segment's index": (topic) => [`${topic}/0/`, '.index'],
 }
 
-const RECOVERIES = ['strict', 'tail', 'skip'] as const
+const RECOVERIES = ['strict', 'truncate', 'skip'] as const
 
 interface Case {
   kind: string
@@ -164,16 +164,16 @@ test('the original log has every kind of auxiliary file, and one gap per topic',
 function expectConsistent(outcome: Outcome, recovery: RecoveryMode): void {
   if (outcome.refusal !== undefined) return
   const where = `${recovery}: ${JSON.stringify(outcome)}`
-  // Records are read in order. Trimmed records may reappear, and 'tail' may truncate the log.
+  // Records are read in order. Trimmed records may reappear, and 'truncate' may truncate the log.
   const first = VALUES.indexOf(outcome.values[0])
   const all = VALUES.slice(first).filter((value) => baseline.values.includes(value) || VALUES.indexOf(value) < TRIMMED)
-  if (recovery === 'tail') expect(all.slice(0, outcome.values.length), where).toEqual(outcome.values)
+  if (recovery === 'truncate') expect(all.slice(0, outcome.values.length), where).toEqual(outcome.values)
   else expect(outcome.values, where).toEqual(all)
-  if (recovery !== 'tail') expect(first, where).toBeLessThanOrEqual(TRIMMED)
+  if (recovery !== 'truncate') expect(first, where).toBeLessThanOrEqual(TRIMMED)
   // A group keeps its cursor, restarts from the beginning, or fails. It never skips unhandled records.
   if (typeof outcome.group === 'number') expect(outcome.group, where).toBeLessThanOrEqual(HANDLED)
   // A named producer either recovers its last sequence or fails.
-  if (typeof outcome.producer === 'number' && recovery !== 'tail') {
+  if (typeof outcome.producer === 'number' && recovery !== 'truncate') {
     expect(outcome.producer, where).toBe(VALUES.length - 1)
   }
 }

@@ -9,7 +9,7 @@ import { temporaryDirectory } from './fixture.js'
 
 const VARIANTS = Number(process.env['WALRUS_DAMAGED_VARIANTS'] ?? timesOf(1, 12))
 const RECORDS = 60
-const MODES = ['strict', 'tail', 'skip'] as const
+const MODES = ['strict', 'truncate', 'skip'] as const
 type Mode = (typeof MODES)[number]
 
 /** Creates two single-partition topics. One has a named producer, a group's cursor and a trimmed start. */

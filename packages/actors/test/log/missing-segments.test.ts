@@ -39,7 +39,7 @@ const LOSSES: Record<string, { lose: (segments: string[]) => void; offset: numbe
 }
 
 describe('a cleanly closed log', () => {
-  test("that has lost its first segment, its last segment or its last records opens only with recovery 'tail'", async () => {
+  test("that has lost its first segment, its last segment or its last records opens only with recovery 'truncate'", async () => {
     const losses = Object.entries(LOSSES)
     const directory = await closedLog(...Object.keys(LOSSES))
     for (const [name, { lose }] of losses) lose(segmentsOf(directory, name))
@@ -51,14 +51,14 @@ describe('a cleanly closed log', () => {
     const readOnly = await Walrus.open(directory, { readOnly: true })
     for (const [name, { offset }] of losses) await expectRefusal(readOnly.topic(name), 'SEGMENT_CORRUPT', { offset })
     await readOnly.close()
-    for (const recovery of ['tail', 'strict'] as const) {
+    for (const recovery of ['truncate', 'strict'] as const) {
       const walrus = await openLog(directory, { recovery })
       for (const [name, { left }] of losses) expect(await readValues(await walrus.topic(name))).toEqual(left)
       await walrus.close()
     }
   })
 
-  test("with a corrupt header in a middle segment is truncated by recovery 'tail', which saves and reports the removed files", async () => {
+  test("with a corrupt header in a middle segment is truncated by recovery 'truncate', which saves and reports the removed files", async () => {
     const directory = await closedLog('t')
     const segments = segmentsOf(directory, 't')
     const lost = segments.slice(1).map((file) => fs.readFileSync(file))
@@ -69,7 +69,7 @@ describe('a cleanly closed log', () => {
     const onEvent = (event: { type: string; kept?: readonly string[] }) => {
       if (event.type === 'recovered') kept = event.kept!
     }
-    const walrus = await openLog(directory, { recovery: 'tail', onEvent })
+    const walrus = await openLog(directory, { recovery: 'truncate', onEvent })
     expect((await readAll(await walrus.topic('t'))).map(({ value }) => value)).toEqual(VALUES.slice(0, 3))
     const found = kept.filter((file) => file.includes('.log.')).sort()
     expect(found).toHaveLength(lost.length)

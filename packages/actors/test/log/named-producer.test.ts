@@ -129,7 +129,7 @@ describe('a named producer', () => {
     expect(await readValues(topic, 1)).toEqual(names(5, 45))
   })
 
-  test("whose stored state is lost fails strict recovery, and is reported as lost by recovery 'tail'", async () => {
+  test("whose stored state is lost fails strict recovery, and is reported as lost by recovery 'truncate'", async () => {
     const directory = temporaryDirectory()
     const first = await openLog(directory)
     const topic = await first.topic<string>('t', { codec: 'utf8', segmentEntries: 10 })
@@ -147,7 +147,7 @@ describe('a named producer', () => {
     await expectRefusal(strict.topic('t'), 'SEGMENT_CORRUPT')
     await strict.close()
     const events: WalrusEvent[] = []
-    const walrus = await openLog(directory, { recovery: 'tail', onEvent: (event) => events.push(event) })
+    const walrus = await openLog(directory, { recovery: 'truncate', onEvent: (event) => events.push(event) })
     await walrus.topic('t')
     expect(events).toEqual([
       { type: 'recovered', writer: 0, topic: 't', partition: 0, cutBytes: 0, kept: [], producersLost: true },

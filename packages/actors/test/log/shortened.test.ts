@@ -81,10 +81,10 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     log = await open(copy)
     const fresh = await log.orders.schedule('new', HOUR)
     expect(Number.parseInt(fresh.id, 10)).toBe(Number.parseInt(lost.id, 10))
-    expect(await log.orders.unschedule(lost.id)).toBe(false)
+    expect(await log.orders.cancelScheduled(lost.id)).toBe(false)
     await log.walrus.close()
     log = await open(copy)
-    expect(await Promise.all([lost, kept, fresh].map(({ id }) => log.orders.unschedule(id)))).toEqual([
+    expect(await Promise.all([lost, kept, fresh].map(({ id }) => log.orders.cancelScheduled(id)))).toEqual([
       false,
       true,
       true,
@@ -120,7 +120,7 @@ test('scheduled records trimmed by a rescue are reported, and do not block other
   expect(`${warn.mock.calls.flat()} ${log.events.map((event) => 'error' in event && event.error)}`).toContain(
     '1 pending',
   )
-  expect(await Promise.all([lost, kept].map(({ id }) => log.orders.unschedule(id)))).toEqual([false, true])
+  expect(await Promise.all([lost, kept].map(({ id }) => log.orders.cancelScheduled(id)))).toEqual([false, true])
 })
 
 test('a position stays exact across restarts, and no divergence is reported', async () => {

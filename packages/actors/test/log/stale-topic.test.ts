@@ -16,14 +16,14 @@ async function staleTopic(): Promise<{ stale: Topic<string>; topic: Topic<string
   return { stale, topic }
 }
 
-test('a recreated topic has a later createdMs than its predecessor', async () => {
+test('a recreated topic has a later createdAt than its predecessor', async () => {
   const name = newName()
   const walrus = logOf()
   let last = 0
   for (let round = 0; round < 5; round++) {
-    const { createdMs } = (await walrus.topic(name)).config
-    expect(createdMs).toBeGreaterThan(last)
-    last = createdMs
+    const { createdAt } = (await walrus.topic(name)).config
+    expect(createdAt).toBeGreaterThan(last)
+    last = createdAt
     await walrus.deleteTopic(name)
   }
 })

@@ -34,8 +34,8 @@ test('positions and schedule ids obtained after restoring an older backup are no
 
   const restored = await open(newer)
   expect(await errorOf(restored.readFrom(positions))).toMatchObject({ code: 'LOG_DIVERGED', offset: 10 })
-  expect(await restored.orders.unschedule(lost.id)).toBe(false)
-  expect(await restored.orders.unschedule(kept.id)).toBe(true)
+  expect(await restored.orders.cancelScheduled(lost.id)).toBe(false)
+  expect(await restored.orders.cancelScheduled(kept.id)).toBe(true)
 })
 
 test('a backup of a cluster node, which has no history file, accepts read positions from all earlier epochs', async () => {

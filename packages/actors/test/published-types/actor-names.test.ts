@@ -38,13 +38,13 @@ async function twentyRecords({ walrus }: TestKit) {
   return topic
 }
 
-describe.each(['timeoutMs', 'timeout'])('%s', (name) => {
+describe('timeoutMs', () => {
   test('limits the ask of an actor and of an entity', () =>
     withTestKit(async (kit) => {
       const entities = await kit.walrus.entities(silentEntity, { topic: 'silent' })
       for (const { ask } of [await kit.walrus.spawn(silent), entities.get('a')]) {
         const startedAt = Date.now()
-        await expect(kit.until(ask.with({ [name]: 70 }).wait())).rejects.toMatchObject({ code: 'ASK_TIMEOUT' })
+        await expect(kit.until(ask.with({ timeoutMs: 70 }).wait())).rejects.toMatchObject({ code: 'ASK_TIMEOUT' })
         expect(Date.now() - startedAt).toBe(70)
       }
     }))
@@ -59,26 +59,21 @@ describe.each(['timeoutMs', 'timeout'])('%s', (name) => {
         (options: object) => stored.runReminder('a', 'ring', options),
       ]
       for (const call of calls) {
-        await call({ [name]: 70 })
-        await expect(call({ [name]: 0 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: name })
+        await call({ timeoutMs: 70 })
+        await expect(call({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'timeoutMs' })
       }
     }))
 })
 
-test.each(['bytesMax', 'bytes'])('mailbox.%s limits a mailbox', (name) =>
+test('mailbox.bytesMax limits a mailbox', () =>
   withTestKit(async ({ walrus }) => {
-    expect((await walrus.spawn(silent, { mailbox: { [name]: 4096 } })).address.mailboxBytes).toBe(4096)
-  }),
-)
+    expect((await walrus.spawn(silent, { mailbox: { bytesMax: 4096 } })).address.mailboxBytes).toBe(4096)
+  }))
 
 test.each([
   ['actor', { recordsMax: 3, inFlightMax: 2 }, [3, 3]],
-  ['actor', { batch: 3, inFlight: 2 }, [3, 3]],
-  ['actor', { recordsMax: 3, batch: 3, inFlightMax: 2, inFlight: 2 }, [3, 3]],
   ['actor', { checkpoint: { every: 5 } }, [5]],
-  ['actor', { commitEvery: 5 }, [5]],
   ['entities', { inFlightMax: 2 }, [1, 1]],
-  ['entities', { inFlight: 2 }, [1, 1]],
 ])('a subscription (%s) with %j leaves %j unanswered', (target, limits, expected) =>
   withTestKit(async (kit) => {
     const { walrus } = kit
@@ -92,51 +87,25 @@ test.each([
   }),
 )
 
-test.each([{ checkpoint: { every: 3 } }, { commitEvery: 3 }])('entities pass %j on to their consumer', (option) =>
+test('entities pass checkpoint on to their consumer', () =>
   withTestKit(async (kit) => {
     const topic = await twentyRecords(kit)
     const consumer = vi.spyOn(topic, 'consumer')
     const entities = await kit.walrus.entities(holding([]), { topic: 'holding' })
-    await kit.walrus.subscribe(topic, entities, { group: 'group', ...option })
+    await kit.walrus.subscribe(topic, entities, { group: 'group', checkpoint: { every: 3 } })
     expect(consumer).toHaveBeenCalledWith('group', expect.objectContaining({ checkpoint: { every: 3 } }))
-  }),
-)
-
-test('an option and its deprecated alias must not differ', () =>
-  withTestKit(async (kit) => {
-    const topic = await twentyRecords(kit)
-    const ref = await kit.walrus.spawn(silent)
-    const subscribe = (options: object) => kit.walrus.subscribe(topic, ref, { group: 'group', ...options })
-    const calls = {
-      timeoutMs: async () => ref.ask.with({ timeoutMs: 1, timeout: 2 }),
-      'mailbox.bytesMax': () => kit.walrus.spawn(silent, { mailbox: { bytesMax: 1, bytes: 2 } }),
-      recordsMax: () => subscribe({ recordsMax: 1, batch: 2 }),
-      inFlightMax: () => subscribe({ inFlightMax: 1, inFlight: 2 }),
-      'checkpoint.every': () => subscribe({ checkpoint: { every: 1 }, commitEvery: 2 }),
-    }
-    for (const [field, call] of Object.entries(calls))
-      await expect(call()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field })
   }))
 
-test('the error for an unknown option suggests no deprecated name', () =>
-  withTestKit(async ({ walrus }) => {
-    const { ask } = await walrus.spawn(silent)
-    expect(() => ask.with({ time: 1 } as never)).toThrow(/the options are timeoutMs, signal, cancel, onFull$/)
-  }))
-
-test('a snapshot and the metrics count undelivered messages under both names', async () => {
+test('a snapshot and the metrics count undelivered messages', async () => {
   const walrus = await openLog()
   const ref = await walrus.spawn(silent)
   await walrus.stop(ref)
   ref.tell.wait()
   const snapshot = await walrus.inspect()
   expect(snapshot.undelivered.total).toBe(1)
-  expect(snapshot.deadLetters).toEqual(snapshot.undelivered)
   expect(snapshot.at).toBeGreaterThan(0)
-  expect(snapshot.timeMs).toBe(snapshot.at)
   const measured = measurementsOf(snapshot)
   expect(measured.get('walrus_actor_undelivered_total')).toContainEqual(expect.objectContaining({ value: 1 }))
-  expect(measured.get('walrus_actor_dead_letters_total')).toEqual(measured.get('walrus_actor_undelivered_total'))
 })
 
 describe('keyText and valueOrNull', () => {

@@ -248,7 +248,7 @@ test.each([...types])('each member of %s may be undefined', async (type) => {
 
 test('the comment of every option that may be omitted states its default', () => {
   const silent = options
-    .filter(({ owner, isDeprecated }) => !isDeprecated && !results.includes(owner) && owner !== 'WalrusErrorOptions')
+    .filter(({ owner }) => !results.includes(owner) && owner !== 'WalrusErrorOptions')
     // Omitting a signal or a callback needs no explanation.
     .filter(({ name, sentence }) => !/^(signal$|on[A-Z])/.test(name) && !/\bdefault/i.test(sentence))
   expect(silent.map(({ place }) => place)).toEqual([])

@@ -4,7 +4,6 @@ import {
   proxy,
   type RecoveryMode,
   type Scheduled,
-  type TopicConfig,
   type Transaction,
   type Transform,
   type TransformOptions,
@@ -93,18 +92,17 @@ export async function transactions(walrus: Walrus): Promise<number> {
     return 2
   }
   const handle: Transform<{ km: number }> = ({ value }, tx) => tx.append(names, `${value.km} ${tx.attempt}`)
-  const options: TransformOptions = { max: 10, retryMs: [50], onAssigned: (partition) => partition.toFixed() }
+  const options: TransformOptions = { recordsMax: 10, retryMs: [50], onAssigned: (partition) => partition.toFixed() }
   await trips.consumer('stage').transform(handle, options)
   // @ts-expect-error: the handler expects another topic's values
   await names.consumer('stage').transform(handle)
   return walrus.transaction(write)
 }
 
-/** The log's names have their types, and programs that use the deprecated ones still compile. */
+/** The log's names have their types. */
 export async function logNames(walrus: Walrus): Promise<unknown[]> {
   const topic = await walrus.topic<{ km: number }>('trips', { codec: 'json' })
   const [record] = await topic.consumer('new').read({ limit: 1, bytesMax: 100 })
-  await topic.consumer('old').peek({ max: 1, maxBytes: 100 })
   await topic.consumer('stage').transform(() => {}, { recordsMax: 10 })
   // @ts-expect-error: a tombstone has no value
   record.valueOrNull.km
@@ -122,15 +120,12 @@ export async function logNames(walrus: Walrus): Promise<unknown[]> {
     published.at,
     topic.config.createdAt,
   ]
-  const oldTimes: number[] = [scheduled.dueMs, error.firstMs, error.lastMs, published.timeMs, topic.config.createdMs]
   const keys: (string | null)[] = [record.keyText, pending.keyText, (await topic.inFlight('new'))[0].keyText]
   const lengths: (number | undefined)[] = [record.value.km, record.valueOrNull?.km, pending.valueOrNull?.km]
-  const answers: boolean[] = [await topic.cancelScheduled('a'), await topic.unschedule('a')]
-  const modes: RecoveryMode[] = ['truncate', 'tail']
-  const kept: Scheduled = { id: 'a', dueMs: 0 }
-  const sizes = { partitions: 1, segmentBytes: 4096, segmentEntries: 1 }
-  const configs: TopicConfig[] = [topic.config, { name: 'a', codec: 'json', durability: 'os', createdMs: 0, ...sizes }]
-  const { name, createdMs, ...settings } = topic.config
-  await walrus.topic(`${name}-${createdMs}`, settings)
-  return [times, oldTimes, keys, lengths, answers, modes, kept, configs]
+  const answers: boolean[] = [await topic.cancelScheduled('a')]
+  const modes: RecoveryMode[] = ['truncate']
+  const kept: Scheduled = { id: 'a', dueAt: 0 }
+  const { name, createdAt, ...settings } = topic.config
+  await walrus.topic(`${name}-${createdAt}`, settings)
+  return [times, keys, lengths, answers, modes, kept]
 }

@@ -135,12 +135,12 @@ describe('in the test kit', () => {
       const topic = await topicOf(kit)
       const own = { n: 1n << 60n, when: new Date(5), nested: { list: [1] } }
       const headers = { ...own, 'walrus-manual': true, 'walrus-job': 'other', tracestate: 'a=b' }
-      const { dueMs } = await topic.schedule(1, { id: 'job', everyMs: HOUR_MS, headers })
+      const { dueAt } = await topic.schedule(1, { id: 'job', everyMs: HOUR_MS, headers })
       await kit.advance(HOUR_MS)
       const seen = []
       for await (const batch of topic.read()) for (const record of batch) seen.push(record.headers)
       const { traceparent: _, ...rest } = seen[0]!
-      expect([seen.length, rest]).toEqual([1, { ...own, 'walrus-job': 'job', 'walrus-due': dueMs }])
+      expect([seen.length, rest]).toEqual([1, { ...own, 'walrus-job': 'job', 'walrus-due': dueAt }])
     }))
 
   test('calls for one id take effect in call order, even if none is awaited', () =>
@@ -151,8 +151,8 @@ describe('in the test kit', () => {
       const calls = [
         schedule(1),
         schedule(2),
-        topic.unschedule('a'),
-        topic.unschedule('a'),
+        topic.cancelScheduled('a'),
+        topic.cancelScheduled('a'),
         schedule(3),
         schedule(4, true),
         schedule(5),
@@ -167,7 +167,7 @@ describe('in the test kit', () => {
       const topic = await topicOf(kit)
       const { id } = await topic.schedule('generated', { afterMs: 1000 })
       const [offset] = id.split('-')
-      expect(await topic.unschedule(offset)).toBe(false)
+      expect(await topic.cancelScheduled(offset)).toBe(false)
       expect(await topic.schedule('number', { id: offset, afterMs: 1000 })).toMatchObject({ status: 'created' })
       expect(await topic.schedule('again', { id, afterMs: 2000, replace: true })).toMatchObject({
         id,

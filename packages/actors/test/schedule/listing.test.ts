@@ -10,7 +10,7 @@ import { openInlineLog, temporaryDirectory } from '../log/fixture.js'
 
 const LATER_MS = Date.now() + 365 * 24 * 3_600_000
 
-const listed = ({ id, dueMs }: { id: string; dueMs: number }) => ({ id, dueMs })
+const listed = ({ id, dueAt }: { id: string; dueAt: number }) => ({ id, dueAt })
 
 test('a read-only log lists the pending records, whether the writer is running or closed', async () => {
   const directory = temporaryDirectory()
@@ -24,7 +24,7 @@ test('a read-only log lists the pending records, whether the writer is running o
   const first = listed(await mails.schedule('first', { at: LATER_MS }))
   expect(await seen.scheduled()).toMatchObject({ count: 1, records: [{ ...first, value: 'first' }] })
   const second = listed(await mails.schedule('', { at: LATER_MS }))
-  await mails.unschedule(first.id)
+  await mails.cancelScheduled(first.id)
   expect(await seen.scheduled()).toMatchObject({ count: 1, records: [{ ...second, value: '' }] })
   await walrus.close()
   const after = await (await openInlineLog(directory, { readOnly: true })).topic<string>('mails')
@@ -33,7 +33,7 @@ test('a read-only log lists the pending records, whether the writer is running o
   const again = await (await openInlineLog(directory)).topic<string>('mails')
   const third = listed(await again.schedule('third', { at: LATER_MS }))
   expect((await after.scheduled()).records).toMatchObject([second, third])
-  expect(await again.unschedule(second.id)).toBe(true)
+  expect(await again.cancelScheduled(second.id)).toBe(true)
 })
 
 test('a listing is limited to 8 MiB, even on an attached log', async () => {
@@ -55,7 +55,7 @@ test('a follower reads nothing while the schedule is unchanged, and lists the sa
   const followed = new FollowedSchedule(async () => ({ ...(await port.openLog()), read }))
   const list = (limit: number) =>
     followed.list({ ...target, limit, key: null }, async () => (await port.openLog()).history)
-  const item = { dueMs: LATER_MS, partition: null, key: null, headers: null, value: new Uint8Array(300) }
+  const item = { dueAt: LATER_MS, partition: null, key: null, headers: null, value: new Uint8Array(300) }
   let cancels: number[] = []
   for (let request = 0; request < 150; request++) {
     const { firstId } = await scheduler.handle({ ...target, client: 1, request, items: [item], cancels })

@@ -59,7 +59,7 @@ describe('scheduled records on one host', () => {
     await runProcess('scheduling', { directory, count: 1, at: Date.now() + YEAR_MS })
     const { walrus, mails } = await open(directory, { readOnly: true })
     await expect(mails.schedule(1, { at: 0 })).rejects.toMatchObject({ code: 'READ_ONLY' })
-    await expect(mails.unschedule('0')).rejects.toMatchObject({ code: 'READ_ONLY' })
+    await expect(mails.cancelScheduled('0')).rejects.toMatchObject({ code: 'READ_ONLY' })
     expect((await walrus.topics()).map(({ name }) => name)).toEqual(['mails'])
     await untilPending((await open(directory)).mails, 1)
   })
@@ -73,7 +73,7 @@ describe('scheduled records on one host', () => {
     const attached = await Walrus.attach((await open(target)).walrus.handle())
     const mails = await attached.topic('mails')
     await mails.schedule(2, { at: 0 })
-    expect(await mails.unschedule((await scheduled).id)).toBe(true)
+    expect(await mails.cancelScheduled((await scheduled).id)).toBe(true)
     await untilPending(mails, 0)
     expect(await readValues(mails)).toEqual([2])
     await attached.close()
@@ -84,12 +84,12 @@ describe('scheduled records on one host', () => {
     const { walrus, mails } = await open(directory)
     const { id } = await mails.schedule('late', { afterMs: YEAR_MS })
     for (let round = 0; round < 8; round++)
-      await mails.unschedule((await mails.schedule('x'.repeat(3_000_000), { afterMs: YEAR_MS })).id)
+      await mails.cancelScheduled((await mails.schedule('x'.repeat(3_000_000), { afterMs: YEAR_MS })).id)
     const segments = () =>
       readdirSync(path.join(directory, 'default/__walrus_scheduled/0')).filter((n) => n.endsWith('.log'))
     await vi.waitFor(() => expect(segments().map((name) => Number.parseInt(name, 10))).not.toContain(0), EVENTUALLY)
     await walrus.close()
-    expect(await (await open(directory)).mails.unschedule(id)).toBe(true)
+    expect(await (await open(directory)).mails.cancelScheduled(id)).toBe(true)
   })
 
   test('are held back with a warning once a journal has taken over their topic', async () => {

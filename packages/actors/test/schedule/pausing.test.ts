@@ -16,7 +16,7 @@ test.each([undefined, 'own'])('a paused record keeps its id (%s) and its rhythm,
     expect((await readAll(topic)).map(({ headers }) => headers)).toMatchObject(
       [1000, 7000, 8000].map((ms) => ({ 'walrus-job': id, 'walrus-due': startMs + ms })),
     )
-    expect([await topic.unschedule(id), await topic.pauseScheduled(id)]).toEqual([true, false])
+    expect([await topic.cancelScheduled(id), await topic.pauseScheduled(id)]).toEqual([true, false])
   }),
 )
 

@@ -105,8 +105,8 @@ test('an actor receives existing and new records once, in order within each part
   expect((await committed(topic))?.lag).toBe(0)
 })
 
-test('no more than inFlight messages are outstanding, and no message holds more records than the batch size', async () => {
-  const { ref, subscription } = await open({ batch: 10, inFlight: 3, args: { isHeld: true } })
+test('no more than inFlightMax messages are outstanding, and no message holds more records than the batch size', async () => {
+  const { ref, subscription } = await open({ recordsMax: 10, inFlightMax: 3, args: { isHeld: true } })
   while (subscription.stats().inFlight < 3) await new Promise((resolve) => setTimeout(resolve, 5))
   await ref.ask.seen()
   expect(subscription.stats()).toEqual({ delivered: 30, handled: 0, redelivered: 0, inFlight: 3 })
@@ -120,10 +120,10 @@ test('no more than inFlight messages are outstanding, and no message holds more 
 
 test.each([1, 4])(
   'unanswered records are redelivered after the actor fails, with %i messages in flight',
-  async (inFlight) => {
+  async (inFlightMax) => {
     const { ref, subscription } = await open({
-      batch: 10,
-      inFlight,
+      recordsMax: 10,
+      inFlightMax,
       args: { failAt: [3, 4, 20, 50] },
       supervision: { pauseMs: 1 },
     })
@@ -131,14 +131,14 @@ test.each([1, 4])(
     const { records } = await ref.ask.seen()
     expect(new Set(records.map(({ value }) => value)).size).toBe(1_000)
     // With one message in flight, records are seen in order within each partition.
-    if (inFlight === 1) expectAll(records, 1_000)
-    expect(subscription.stats().redelivered).toBeGreaterThanOrEqual(inFlight === 1 ? 40 : 20)
+    if (inFlightMax === 1) expectAll(records, 1_000)
+    expect(subscription.stats().redelivered).toBeGreaterThanOrEqual(inFlightMax === 1 ? 40 : 20)
   },
 )
 
 test('a subscription ends with its actor and reports why, and the next subscriber gets the unanswered records', async () => {
   const { walrus, subscription, topic } = await open({
-    batch: 10,
+    recordsMax: 10,
     args: { failAt: [30] },
     supervision: { onFailure: 'stop' },
   })
@@ -155,7 +155,12 @@ test('a subscription ends with its actor and reports why, and the next subscribe
 })
 
 test('stop() waits for the replies to messages in flight, and commits only those records', async () => {
-  const { topic, ref, subscription } = await open({ batch: 10, inFlight: 2, args: { isHeld: true }, partitions: 2 })
+  const { topic, ref, subscription } = await open({
+    recordsMax: 10,
+    inFlightMax: 2,
+    args: { isHeld: true },
+    partitions: 2,
+  })
   while (subscription.stats().inFlight < 2) await new Promise((resolve) => setTimeout(resolve, 5))
   const stopped = subscription.stop()
   ref.tell.letGo()
@@ -207,7 +212,7 @@ test('a subscription that fails before delivering its records commits none of th
 })
 
 test("the handler's return value is ignored, even if it cannot be sent", async () => {
-  const { walrus, ref, topic, subscription } = await open({ args: { answersTimer: true }, batch: 100 })
+  const { walrus, ref, topic, subscription } = await open({ args: { answersTimer: true }, recordsMax: 100 })
   await handled(subscription, 1_000)
   expect(expectAll((await ref.ask.seen()).records, 1_000)).toBe(0)
   expect(subscription.stats()).toEqual({ delivered: 1_000, handled: 1_000, redelivered: 0, inFlight: 0 })
@@ -253,7 +258,13 @@ test('subscribe() immediately rejects an unknown topic, an invalid ref and inval
   await expectRefusal(walrus.subscribe('none', ref, { group: 'g' }), 'UNKNOWN_TOPIC')
   const { name } = await walrus.topic(newName())
   await expectRefusal(walrus.subscribe(name, {} as never, { group: 'g' }), 'INVALID_ARGUMENT', { field: 'ref' })
-  for (const [field, bad] of Object.entries({ batch: 0, inFlight: 1.5, commitEvery: 0, from: 'middle', group: 5 })) {
+  for (const [field, bad] of Object.entries({
+    recordsMax: 0,
+    inFlightMax: 1.5,
+    checkpoint: 0,
+    from: 'middle',
+    group: 5,
+  })) {
     const options = { group: 'g', [field]: bad } as { group: string }
     await expectRefusal(walrus.subscribe(name, ref, options), 'INVALID_ARGUMENT', { field })
   }
@@ -261,7 +272,7 @@ test('subscribe() immediately rejects an unknown topic, an invalid ref and inval
 
 test('inspect() lists the subscriptions of every thread until they end', async () => {
   const walrus = await openLog()
-  const options = { records: 100, args: { isHeld: true }, batch: 10, inFlight: 2 }
+  const options = { records: 100, args: { isHeld: true }, recordsMax: 10, inFlightMax: 2 }
   const { topic, ref, subscription } = await open({ ...options, walrus })
   while (subscription.stats().inFlight < 2) await new Promise((resolve) => setTimeout(resolve, 5))
   const actor = (await walrus.inspect()).actors[0].path
@@ -275,7 +286,7 @@ test('inspect() lists the subscriptions of every thread until they end', async (
       delivered: 20,
       handled: 0,
       redelivered: 0,
-      inFlight: 2,
+      inFlightMax: 2,
       inHand: expect.any(Number),
       lag: 100,
     },

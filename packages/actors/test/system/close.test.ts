@@ -24,7 +24,7 @@ describe('closing an actor system', () => {
     const { system } = await startSystem()
     const stuck = system.spawn(
       defineActor<{ work(): Promise<void> }>(() => ({ work: () => new Promise(() => {}) })),
-      { mailbox: { bytes: 500 } },
+      { mailbox: { bytesMax: 500 } },
     )
     while (stuck.tell.work()) {}
     const waits = [stuck.ready(), stuck.tell.with({ onFull: 'wait' }).work()]
@@ -45,10 +45,10 @@ describe('closing an actor system', () => {
   test('names the actors that did not stop in time, and terminates their threads', async () => {
     const { system, events } = await startSystem()
     const stuck = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'stuck', args: undefined })
-    await stuck.ask.with({ timeout: 60_000 }).ping()
+    await stuck.ask.with({ timeoutMs: 60_000 }).ping()
     stuck.tell.block(3_600_000)
     const watched = codeOf(system.watch(stuck))
-    const unanswered = codeOf(stuck.ask.with({ timeout: 60_000 }).ping())
+    const unanswered = codeOf(stuck.ask.with({ timeoutMs: 60_000 }).ping())
     await expect(system.close({ deadlineMs: 100 })).rejects.toMatchObject({
       code: 'STOP_TIMEOUT',
       actors: ['/stuck'],

@@ -40,7 +40,7 @@ describe('the end of an actor is reported, whatever its cause', () => {
   test('when process.exit() is called in its thread', async () => {
     const { system, events } = await startSystem()
     const ref = await spawnEnds(system)
-    const pending = codeOf(ref.ask.with({ timeout: 60_000 }).exitThread(3))
+    const pending = codeOf(ref.ask.with({ timeoutMs: 60_000 }).exitThread(3))
     expect(await system.watch(ref)).toMatchObject({ reason: 'exited', error: { message: expect.stringMatching('3') } })
     expect(await pending).toBe('ACTOR_FAILED')
     expect(await codeOf(ref.ask.ping())).toMatch(/^ACTOR_/)
@@ -61,7 +61,7 @@ describe('the end of an actor is reported, whatever its cause', () => {
     const { system } = await startSystem()
     const ref = await spawnEnds(system)
     const other = await system.spawn<WatcherModule>(actorUrl('watcher'), { args: undefined })
-    const seen = other.ask.with({ timeout: 60_000 }).watchToItsEnd(ref)
+    const seen = other.ask.with({ timeoutMs: 60_000 }).watchToItsEnd(ref)
     expect(await seen).toEqual({ reason: 'failed', message: 'uncaught on purpose', asked: 'ACTOR_FAILED' })
   })
 
@@ -85,7 +85,7 @@ describe('the end of an actor is reported, whatever its cause', () => {
   test('kill() of a blocked actor prevents its restart, and its asks are rejected with ACTOR_STOPPED', async () => {
     const { system, events } = await startSystem({ blockedMs: 50 })
     const ref = await system.spawn<EndsModule>(actorUrl('ends'), { args: undefined })
-    const asks = [ref.ask.with({ timeout: 60_000 }).block(3_600_000), ref.ask.with({ timeout: 60_000 }).ping()]
+    const asks = [ref.ask.with({ timeoutMs: 60_000 }).block(3_600_000), ref.ask.with({ timeoutMs: 60_000 }).ping()]
     await events.next('thread-blocked')
     const codes = Promise.all(asks.map(codeOf))
     expect(await system.kill(ref)).toMatchObject({ reason: 'killed' })
@@ -101,7 +101,7 @@ describe('the end of an actor is reported, whatever its cause', () => {
     const other = await system.spawn<WatcherModule>(actorUrl('watcher'), { args: undefined })
     ref.tell.block(3_600_000)
     await events.next('thread-blocked')
-    expect(await other.ask.with({ timeout: 120_000 }).killIt(ref)).toBe('killed')
+    expect(await other.ask.with({ timeoutMs: 120_000 }).killIt(ref)).toBe('killed')
   })
 
   test.each(['stop', 'kill'] as const)(

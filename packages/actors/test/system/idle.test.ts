@@ -13,7 +13,7 @@ import { actorUrl, startSystem, type TallyModule } from './fixture.js'
 type NurseryModule = typeof import('../workers/actor-nursery.js')
 
 /** Disables the ask timeout in this test, because its timer would cause an extra turn. */
-const NO_DEADLINE = { timeout: Number.POSITIVE_INFINITY }
+const NO_DEADLINE = { timeoutMs: Number.POSITIVE_INFINITY }
 
 /** Returns each thread's turn count, once all threads are asleep. */
 async function turnsAtRest(system: ActorSystem): Promise<number[]> {

@@ -149,7 +149,7 @@ describe('an actor system', () => {
     onTestFinished(() => void process.off('warning', onWarning))
     const aborted = new AbortController()
     const stuck = system.spawn(defineActor(() => ({ hang: () => once(aborted.signal, 'abort').then(() => {}) })))
-    const asked = stuck.ask.with({ timeout: 2 ** 40, signal: aborted.signal }).hang()
+    const asked = stuck.ask.with({ timeoutMs: 2 ** 40, signal: aborted.signal }).hang()
     await new Promise((resolve) => setTimeout(resolve, 20))
     aborted.abort(new Error('no more'))
     await expect(asked).rejects.toThrow('no more')
@@ -257,7 +257,7 @@ describe('an actor system', () => {
     await parent.ask.spawnChild('local')
     await parent.ask.spawnChild('remote', { placement: 'pinned' })
     await parent.ask.tellChild('remote', 7)
-    const { actors, threads, deadLetters } = await system.inspect()
+    const { actors, threads, undelivered } = await system.inspect()
     expect(actors).toMatchObject([
       {
         path: '/parent',
@@ -275,7 +275,7 @@ describe('an actor system', () => {
       ['pinned', 'parent'],
       ['pinned', 'remote'],
     ])
-    expect(deadLetters.total).toBe(0)
+    expect(undelivered.total).toBe(0)
     await system.stop(parent)
     expect((await system.inspect()).actors).toEqual([])
   })
@@ -290,7 +290,7 @@ describe('an actor system', () => {
     await events.next('thread-ended')
     expect((await events.next('dead-letters')).count).toBeGreaterThan(0)
     expect(await codeOf(tally.ask.total())).toBe('ACTOR_STOPPED')
-    expect((await system.inspect()).deadLetters.total).toBe(1_001)
+    expect((await system.inspect()).undelivered.total).toBe(1_001)
     expect(events.all.filter(({ type }) => type === 'dead-letters').length).toBeLessThan(5)
     const types = events.all.flatMap((event) => ('path' in event && event.path === '/tally' ? [event.type] : []))
     expect(types.filter((type) => type !== 'dead-letters')).toEqual(['spawned', 'failed', 'restarted', 'ended'])

@@ -23,7 +23,7 @@ function spawnCounting(system: ActorSystem, index: number): Promise<ActorRef<Cou
   return system.spawn<CountingModule>(actorUrl('counting'), {
     args: { index },
     placement: index < SHARED ? 'shared' : 'pinned',
-    mailbox: { bytes: 16_384 },
+    mailbox: { bytesMax: 16_384 },
     supervision: { restartsMax: 1_000_000, pauseMs: 1, pauseMsMax: 2 },
   })
 }
@@ -83,9 +83,9 @@ test('while dozens of actors die at random, each message is handled once and in 
   await Promise.all(Array.from({ length: SENDERS }, (_none, sender) => send(sender)))
   for (;;) {
     const { handled } = seen()
-    const { deadLetters } = await system.inspect()
-    expect(handled + deadLetters.total).toBeLessThanOrEqual(sent)
-    if (handled + deadLetters.total === sent) break
+    const { undelivered } = await system.inspect()
+    expect(handled + undelivered.total).toBeLessThanOrEqual(sent)
+    if (handled + undelivered.total === sent) break
   }
   const { handled, disordered } = seen()
   expect(disordered).toBe(0)

@@ -29,7 +29,7 @@ describe('the metrics of an actor system', () => {
     expect(text).toContain('# TYPE walrus_actor_handled_total counter')
     expect(text).toContain('walrus_actor_handled_total{actor="/tally"} 10')
     expect(text).toContain('walrus_actors{thread="1",name="tally"} 1')
-    expect(text).toContain('walrus_actor_dead_letters_total{reason="no-actor"} 0')
+    expect(text).toContain('walrus_actor_undelivered_total{reason="no-actor"} 0')
     end()
     expect((await registry.metrics()).trim()).toBe('')
   })

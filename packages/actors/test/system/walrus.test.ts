@@ -20,7 +20,7 @@ describe('a log with actors', () => {
     const n: number = await tally.ask.total()
     expect(n).toBe(1)
     const signal = AbortSignal.timeout(60_000)
-    expect(await tally.ask.with({ timeout: 60_000, signal }).total()).toBe(1)
+    expect(await tally.ask.with({ timeoutMs: 60_000, signal }).total()).toBe(1)
     const ended = walrus.watch(tally)
     expect((await walrus.inspect()).actors).toMatchObject([{ path: '/tally', handled: 3 }, { path: '/$log' }])
     await walrus.stop(tally)

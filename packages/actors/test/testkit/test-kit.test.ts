@@ -113,7 +113,7 @@ describe('scheduled records', () => {
       await kit.advance(1)
       await kit[end]()
       const second = await start()
-      expect(await second.unschedule(id)).toBe(true)
+      expect(await second.cancelScheduled(id)).toBe(true)
       expect((await second.stats()).scheduled).toBe(1)
       await kit.advance(365 * DAY_MS)
       expect(appended).toEqual([
@@ -319,7 +319,7 @@ describe('administration', () => {
         defineActor(() => ({ onRecords })),
         { supervision: { onFailure: 'resume' } },
       )
-      await kit.walrus.subscribe(topic, actor, { group: 'work', batch: 1, inFlight: 1 })
+      await kit.walrus.subscribe(topic, actor, { group: 'work', recordsMax: 1, inFlightMax: 1 })
       await kit.advance(1000)
       const paused = topic.pauseGroup('work')
       await kit.advance(MINUTE_MS)

@@ -215,7 +215,7 @@ describe('a consumer', () => {
     const actor = await walrus.spawn(
       defineActor(() => ({ onRecords: (_: SubscribedRecord[]) => void seen.push(activeTraceId()) })),
     )
-    const subscription = await walrus.subscribe(topic, actor, { group: 'group', batch: 2 })
+    const subscription = await walrus.subscribe(topic, actor, { group: 'group', recordsMax: 2 })
     await expect.poll(() => seen.length).toBe(2)
     await subscription.stop()
     expect(seen).toEqual([ids[0], expect.stringMatching(/^.{32}$/)])
@@ -290,7 +290,7 @@ describe('a transaction', () => {
     const relay = (await walrus.spawn(url, { placement: 'pinned' })) as ActorRef<{
       transform(from: string, to: string): void
     }>
-    await relay.ask.with({ timeout: Number.POSITIVE_INFINITY }).transform(from.name, to.name)
+    await relay.ask.with({ timeoutMs: Number.POSITIVE_INFINITY }).transform(from.name, to.name)
     await walrus.stop(relay)
     expect(await tracesOf(to)).toEqual(traces)
     expect(sdk.named(`process ${from.name}`)).toEqual([])
@@ -384,7 +384,7 @@ describe('an actor', () => {
     const id = await sdk.request('request', () => from.producer().append(0))
     await from.producer().append(1)
     const relay = await spawnRelay()
-    await sdk.request('copy', () => relay.ask.with({ timeout: Number.POSITIVE_INFINITY }).copy(from.name, 'copies'))
+    await sdk.request('copy', () => relay.ask.with({ timeoutMs: Number.POSITIVE_INFINITY }).copy(from.name, 'copies'))
     const copies = await recordsOf(await walrus.topic('copies'))
     expect(copies.map((record) => [record.value, traceIdOf(record)]).sort()).toEqual([
       [0, id],
@@ -434,7 +434,7 @@ test('entity commands that become durable together continue in their own traces,
   await using entities = await walrus.entities(definition, { topic: 'entities', partitions: 1 })
   const answers: unknown[] = []
   const add = async (index: number): Promise<void> => {
-    answers[index] = await entities.get(`key ${index}`).ask.with({ timeout: 60_000 }).add()
+    answers[index] = await entities.get(`key ${index}`).ask.with({ timeoutMs: 60_000 }).add()
   }
   const ids = await Promise.all([0, 1, 2, 3].map((index) => sdk.request('request', () => add(index))))
   expect(answers).toEqual(ids)
@@ -486,7 +486,7 @@ test.each(['evented', 'blocking'] as const)('a thread exports its batched spans 
   const file = join(directory, `spans of ${loop}`)
   const url = new URL('./batching.actor.js', import.meta.url)
   const actor = (await walrus.spawn(url, { placement: 'pinned', loop, args: file })) as ActorRef<{ work(): void }>
-  await sdk.request('request', () => actor.ask.with({ timeout: 60_000 }).work())
+  await sdk.request('request', () => actor.ask.with({ timeoutMs: 60_000 }).work())
   await walrus.stop(actor)
   await expect.poll(() => existsSync(file) && readFileSync(file, 'utf8')).toBe('process work')
 })

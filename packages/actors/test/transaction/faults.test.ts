@@ -57,7 +57,7 @@ describe('a failing disk', () => {
         if (value === 40) inject(directory, { topic, call: 'write', action: 'EIO' })
         write(tx, value)
       },
-      { max: 5 },
+      { recordsMax: 5 },
     )
     expect(await codeOf(stage)).toMatch(/^(SEGMENT_POISONED|UNKNOWN_OUTCOME|ASK_TIMEOUT)$/)
     await walrus.close().catch(() => {})
@@ -76,7 +76,7 @@ describe('a failing disk', () => {
         if (value === 40) inject(directory, { topic, call: 'write', action: 'ENOSPC' })
         write(tx, value)
       },
-      { max: 5 },
+      { recordsMax: 5 },
     )
     await expect.poll(() => warnings).toContainEqual(expect.stringContaining('waits for room'))
     inject(directory)
@@ -156,7 +156,7 @@ test.each(['threads', 'inline'] as const)(
       write(tx, value)
       if (value === 50) closing = walrus.close()
     }
-    expect(await codeOf(orders.consumer('billing').transform(handle, { max: 5 }))).toBe('CLOSED')
+    expect(await codeOf(orders.consumer('billing').transform(handle, { recordsMax: 5 }))).toBe('CLOSED')
     await closing
     const reader = await openShop(directory, { readOnly: true })
     expect((await reader.outputs()).length + (await reader.orders.describeGroup('billing')).lag).toBe(200)

@@ -117,7 +117,7 @@ describe('consumer.transform', () => {
     const run = () =>
       orders
         .consumer('billing', { follow: false })
-        .transform(({ value }, tx) => tx.append(invoices, value), { max: 64 })
+        .transform(({ value }, tx) => tx.append(invoices, value), { recordsMax: 64 })
     await run()
     await run()
     expect((await valuesOf(invoices)).sort((one, other) => one - other)).toEqual([...Array(5000).keys()])
@@ -232,7 +232,7 @@ describe('consumer.transform', () => {
         tx.append(counts, ++state[partition], { partition })
         if (state[partition] === 100) start()
       }
-      stages.push(orders.consumer('counting', { follow: false }).transform(handle, { max: 10, onAssigned }))
+      stages.push(orders.consumer('counting', { follow: false }).transform(handle, { recordsMax: 10, onAssigned }))
     }
     start()
     for (const stage of stages) await stage
@@ -251,7 +251,9 @@ describe('consumer.transform', () => {
     await expect(orders.consumer('a', { checkpoint: 'manual' }).transform(() => {})).rejects.toMatchObject({
       field: 'checkpoint',
     })
-    await expect(orders.consumer('a').transform(() => {}, { max: 0 })).rejects.toMatchObject({ field: 'max' })
+    await expect(orders.consumer('a').transform(() => {}, { recordsMax: 0 })).rejects.toMatchObject({
+      field: 'recordsMax',
+    })
     expect((await orders.describeGroup('a')).lag).toBe(1)
   })
 })

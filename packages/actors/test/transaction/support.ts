@@ -101,7 +101,7 @@ export async function shopOf(walrus: Walrus) {
     commit: (value: number) => walrus.transaction((tx) => write(tx, value)),
     /** Runs the stage to the end of `orders`. */
     bill: (max = 10) =>
-      orders.consumer('billing', { follow: false }).transform(({ value }, tx) => write(tx, value), { max }),
+      orders.consumer('billing', { follow: false }).transform(({ value }, tx) => write(tx, value), { recordsMax: max }),
     /** Checks that both outputs have the same values in the same order, and returns them sorted. */
     async outputs(): Promise<number[]> {
       expect(await valuesOf(audit)).toEqual(await valuesOf(invoices))

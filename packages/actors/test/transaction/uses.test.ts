@@ -28,7 +28,7 @@ test("a stage's group can be paused, reset and deleted", async () => {
       write(tx, value)
       if (++calls === 30) pausing.resolve(orders.pauseGroup('billing'))
     },
-    { max: 5 },
+    { recordsMax: 5 },
   )
   await pausing.promise
   const owned = async () => (await orders.describeGroup('billing')).members[0].partitions
@@ -73,7 +73,7 @@ test('a stage whose output is deleted rejects, and its next run continues at the
       if (value === 20) await walrus.deleteTopic(audit.name)
       write(tx, value)
     },
-    { max: 3 },
+    { recordsMax: 3 },
   )
   await expect(stage).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
   await (await shopOf(walrus)).bill()
@@ -134,7 +134,7 @@ describe('the test kit', () => {
               if (++calls === 2 + (round % 4)) reached.resolve()
               if (seed % 2 === 0) await kit.sleep(1)
             },
-            { max: 2 },
+            { recordsMax: 2 },
           )
           await kit.until(Promise.race([reached.promise, kit.sleep(1000)]))
           await kit.crash()

@@ -14,7 +14,7 @@ export default defineActor(
       let last
       for (let child = 0; child < count; child++) last = spawn(tally, { args: { start: child } })
       // No timeout, because its timer would wake the thread later.
-      await last?.ask.with({ timeout: Number.POSITIVE_INFINITY }).total()
+      await last?.ask.with({ timeoutMs: Number.POSITIVE_INFINITY }).total()
     },
     async spawnAndStop(times) {
       for (let time = 0; time < times; time++) {

@@ -13,7 +13,7 @@ export default defineActor(
     },
     exitThread: () => process.exit(1),
     async onStop() {
-      await args.porter.ask.with({ timeout: 600_000 }).mayStop()
+      await args.porter.ask.with({ timeoutMs: 600_000 }).mayStop()
       args.porter.tell.stopped()
     },
   }),

@@ -25,7 +25,7 @@ export default defineActor(
         context.watch(ref)
         ref.tell.uncaught()
         const asked = ref.ask
-          .with({ timeout: 60_000 })
+          .with({ timeoutMs: 60_000 })
           .hang()
           .then(
             () => 'answered',

@@ -18,7 +18,7 @@ for (let round = 0; ; round++) {
       // `cents` counts the messages that have an id.
       const count = await customers
         .get(key)
-        .ask.with({ id, timeout: 60_000 })
+        .ask.with({ id, timeoutMs: 60_000 })
         .pay(id === undefined ? 0 : 1)
       process.send?.({ answered: { key, id, count } })
     }),

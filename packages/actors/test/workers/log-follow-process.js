@@ -8,7 +8,7 @@ const walrus = await Walrus.open(directory, { durability: 'os' })
 const topic = await walrus.topic('numbers', { partitions: 3, codec: 'json' })
 /** @type {import('#actors/index.js').ActorRef<import('./journal-follower.js').Follower>} */
 const ref = await walrus.spawn(new URL('./journal-follower.js', import.meta.url), { name: 'follower' })
-await walrus.subscribe(topic, ref, { group: 'g', batch: 20, inFlight: 3, commitEvery: 100 })
+await walrus.subscribe(topic, ref, { group: 'g', recordsMax: 20, inFlightMax: 3, checkpoint: { every: 100 } })
 const producer = topic.producer()
 for (let n = 1; ; n++) {
   while (!producer.send(n)) await producer.ready()

@@ -22,7 +22,7 @@ function write(tx, value) {
 const programs = {
   /** Places orders in pairs, while a stage bills them. Reports each pair that has committed. */
   async shop() {
-    void orders.consumer('billing').transform(({ value }, tx) => write(tx, value), { max: 3 })
+    void orders.consumer('billing').transform(({ value }, tx) => write(tx, value), { recordsMax: 3 })
     for (let number = Math.max(-1, ...orders.offsets().map(({ next }) => 2 * next - 1)) + 1; ; number += 2) {
       await walrus.transaction((tx) => {
         for (const partition of [0, 1]) tx.append(orders, number + partition, { partition })
@@ -38,7 +38,7 @@ const programs = {
       write(tx, value)
       if (++count === 50) report('busy')
     }
-    await orders.consumer('billing').transform(handle, { max: 5 })
+    await orders.consumer('billing').transform(handle, { recordsMax: 5 })
   },
   async poisoned() {
     /** @type {import('#actors/index.js').Transform<unknown>} */

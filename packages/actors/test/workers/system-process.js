@@ -65,7 +65,7 @@ const parts = {
         },
         work() {},
       })),
-      { mailbox: { bytes: 1 }, supervision: { pauseMs: 100 } },
+      { mailbox: { bytesMax: 1 }, supervision: { pauseMs: 100 } },
     )
     failing.tell.fail()
     let waits = 0
@@ -98,7 +98,7 @@ const parts = {
   /** Reports the CPU time used by `count` idle actors. */
   async quiet() {
     const parent = /** @type {any} */ (await system.spawn(url('nursery'), { placement: 'shared' }))
-    await parent.ask.with({ timeout: 120_000 }).fill(count)
+    await parent.ask.with({ timeoutMs: 120_000 }).fill(count)
     const { threads } = await system.inspect()
     await new Promise((resolve) => setTimeout(resolve, 1000))
     let cpuMs = await idleCpuMs()
@@ -112,7 +112,7 @@ const parts = {
   async leaks() {
     const parent = /** @type {any} */ (await system.spawn(url('nursery'), { placement: 'shared' }))
     const round = async (/** @type {number} */ times) => {
-      await parent.ask.with({ timeout: 120_000 }).spawnAndStop(times)
+      await parent.ask.with({ timeoutMs: 120_000 }).spawnAndStop(times)
       for (let time = 0; time < times / 500; time++) {
         const tally = await system.spawn(url('tally'), { args: { start: 1 } })
         await system.stop(tally)

@@ -59,7 +59,7 @@ export async function restoreTopic(source: Source, cluster: Cluster, signal: Abo
 async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   const {
     name,
-    createdMs: _createdMs,
+    createdAt: _createdAt,
     partitions,
     initialPartitions = partitions,
     codec,

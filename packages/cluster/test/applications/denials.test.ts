@@ -67,7 +67,7 @@ test(
     // Wait until the nodes are connected to each other, so that each gets one partition.
     await world.pass(2000)
     const run = await scene.application('app', { produce: ['t'] })
-    const topic = await run((walrus) => walrus.topic<number>('t', { codec: 'json', partitions: 3, copies: 1 }))
+    const topic = await run((walrus) => walrus.topic<number>('t', { codec: 'json', partitions: 3, replicas: 1 }))
     const appendAll = () => Promise.all([0, 1, 2].map((partition) => endOf(topic.producer({ partition }).append(1))))
     await run(appendAll)
     world.files.set('/app', makeToken('app', caKeyOf(world.credentials.secret!)))
@@ -387,7 +387,7 @@ test(
 
     const send = await scene.application('sender', { produce: ['k.inbox'], consume: ['k.answers'] })
     const entities = await send((walrus) => walrus.entities(counter(), { topic: 'k', threads: 0 }))
-    const add = () => entities.get('a').ask.with({ timeout: 3_600_000 }).add()
+    const add = () => entities.get('a').ask.with({ timeoutMs: 3_600_000 }).add()
     expect(await send(add)).toBe(1)
     await scene.revoke('sender')
     await scene.world.pass(1000)

@@ -37,7 +37,7 @@ test.each<Stuck>(['a handler', 'onStart'])(
         void (await walrus.subscribe('orders', counters, { group: 'counting' })).ended.then((end) => ends.push(end))
         counters.get('told').tell.add()
       })
-      const asked = sender.run(() => counters.get('asked').ask.with({ timeout: 60_000 }).add().catch(String))
+      const asked = sender.run(() => counters.get('asked').ask.with({ timeoutMs: 60_000 }).add().catch(String))
       await world.pass(1000)
 
       await expect(done(first, (walrus) => walrus.close())).rejects.toMatchObject({ code: 'STOP_TIMEOUT' })

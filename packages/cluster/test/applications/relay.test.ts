@@ -60,7 +60,7 @@ class Application {
   }
 
   get ask() {
-    return this.#counters.get('a').ask.with({ timeout: TIMEOUT_MS })
+    return this.#counters.get('a').ask.with({ timeoutMs: TIMEOUT_MS })
   }
 
   add(amount: number): Promise<number> {

@@ -33,7 +33,7 @@ test.each(['is killed', 'closes'])('reminders and deletions move with their shar
     const done = <Result>(process: SimulatedProcess, use: (walrus: Walrus) => Promise<Result>): Promise<Result> =>
       world.settled('the call completes', process.run(use))
     const options = { topic: 'alarms', partitions: 2, idleMs: 500 }
-    const patient = { timeout: 60_000 }
+    const patient = { timeoutMs: 60_000 }
     const keys = ['a', 'b', 'c', 'd', 'deleted']
     const before = await done(first, (walrus) => walrus.entities(alarm, options))
     await done(first, () => Promise.all(keys.map((key) => before.get(key).ask.with(patient).set(20_000))))

@@ -59,7 +59,7 @@ test.each([1])('records are scheduled, cancelled and appended exactly once acros
       const mails = await mailsOf(walrus)
       for (let number = 1; !isOver; number++) {
         const { id } = await mails.schedule(number, { afterMs: [0, 20, 3000][number % 3] })
-        if (number % 4 > 0 || !(await mails.unschedule(id))) wanted.push(number)
+        if (number % 4 > 0 || !(await mails.cancelScheduled(id))) wanted.push(number)
       }
     })
     for (let round = 0; round < 4; round++) {

@@ -91,7 +91,7 @@ describe('the bank', () => {
     }))
 
   test('keeps its consumers running through an outage in which partitions cannot be assigned', () =>
-    onBank({ copies: 1 }, async (bank, world) => {
+    onBank({ replicas: 1 }, async (bank, world) => {
       for (const seat of [1, 2]) bank.start(seat, 0)
       await bank.untilStarted()
       await trade(bank, 2)
@@ -113,7 +113,7 @@ describe('the bank', () => {
     }))
 
   test('books all deposits after the partition leader was stopped and trimmed by hand', () =>
-    onBank({ copies: 2 }, async (bank, world) => {
+    onBank({ replicas: 2 }, async (bank, world) => {
       await world.settled('the application has stopped', bank.stop(bank.seats.get(0)!))
       await depositForAll(bank, 'waiting')
       await world.until('the cluster is healthy', () =>

@@ -30,7 +30,7 @@ async function copyUpTo(walrus: Walrus, to: number): Promise<void> {
   const [inputs, outputs] = [await walrus.topic<number>('inputs'), await walrus.topic<string>(TOPIC)]
   await inputs
     .consumer('copying', { follow: false, to })
-    .transform(({ value }, tx) => tx.append(outputs, `${value}`), { max: 1 })
+    .transform(({ value }, tx) => tx.append(outputs, `${value}`), { recordsMax: 1 })
 }
 
 const outputsOf = (world: World): Promise<number[]> =>

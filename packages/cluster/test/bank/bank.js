@@ -31,7 +31,7 @@ import { leaveNotes, readAccounts } from './notes.js'
  * @property {number} partitions
  * @property {number} segmentBytes
  * @property {number} askTimeoutMs
- * @property {number} [copies]
+ * @property {number} [replicas]
  * @property {boolean} [counts] if false, the topics `activity` and `positions` are not used
  * @property {boolean} [fees] if true, a stage charges a fee for each deposit
  * @property {boolean} [notes] if true, tellers leave notes and read the accounts. The oracle then needs all acknowledgements in their true order
@@ -111,15 +111,15 @@ export const accountName = (index) => `account ${index}`
 /** Opens or creates the bank's topics. @param {Walrus} walrus @param {BankOptions} options */
 export async function openTopics(
   walrus,
-  { partitions, segmentBytes, copies, counts = true, segmentEntries = 16, dueMsMax },
+  { partitions, segmentBytes, replicas, counts = true, segmentEntries = 16, dueMsMax },
 ) {
-  const json = /** @type {const} */ ({ codec: 'json', segmentBytes, copies })
+  const json = /** @type {const} */ ({ codec: 'json', segmentBytes, replicas })
   const [deposits, receipts, activity, positions, dead, statements] = await Promise.all([
     walrus.topic('deposits', { ...json, partitions }),
     walrus.topic('receipts', { ...json, partitions }),
     counts && walrus.topic('activity', { ...json, segmentEntries, retention: { bytes: 256 * segmentEntries } }),
     counts && walrus.topic('positions', { ...json, segmentEntries, cleanup: 'compact' }),
-    walrus.topic('accounts.dead', { codec: 'msgpack', segmentBytes, copies }),
+    walrus.topic('accounts.dead', { codec: 'msgpack', segmentBytes, replicas }),
     dueMsMax !== undefined && walrus.topic('statements', json),
   ])
   return { deposits, receipts, activity, positions, dead, statements }
@@ -131,8 +131,8 @@ export async function openTopics(
  * @param {Walrus} walrus @param {BankOptions} bank
  * @returns {Promise<import('walrus-log').Entities<Account>>}
  */
-function openAccounts(walrus, { partitions, segmentBytes, copies, paddingBytes = 0, dueMsMax, entities }) {
-  const defaults = { partitions, segmentBytes, copies, awakeMax: 2, replayMax: 50 }
+function openAccounts(walrus, { partitions, segmentBytes, replicas, paddingBytes = 0, dueMsMax, entities }) {
+  const defaults = { partitions, segmentBytes, replicas, awakeMax: 2, replayMax: 50 }
   const options = {
     ...defaults,
     ...entities,
@@ -178,9 +178,13 @@ export class Application {
     const name = `auditor-${seat}`
     const ref = await this.#retry(() => walrus.spawn(this.#options.auditor ?? auditor, { name }))
     this.#auditor = ref
-    await this.#subscribe(() => walrus.subscribe(topics.receipts, ref, { group: name, inFlight: 1, commitEvery: 5 }))
+    await this.#subscribe(() =>
+      walrus.subscribe(topics.receipts, ref, { group: name, inFlightMax: 1, checkpoint: { every: 5 } }),
+    )
     const subscribe = () =>
-      this.#subscribe(() => walrus.subscribe(topics.deposits, accounts, { group: 'deposits', commitEvery: 5 }))
+      this.#subscribe(() =>
+        walrus.subscribe(topics.deposits, accounts, { group: 'deposits', checkpoint: { every: 5 } }),
+      )
     let stopBooking = await subscribe()
     this.#writeReceipts(events, topics.dead, topics.receipts.producer())
     if (this.#bank.fees) {
@@ -230,7 +234,7 @@ export class Application {
     const timeout = this.#bank.askTimeoutMs
     const names = Array.from({ length: this.#bank.accounts }, (_, index) => accountName(index))
     const balances = await Promise.all(names.map((name) => this.#retry(() => this.#ask(name).balance())))
-    const audit = await this.#retry(async () => this.#auditor?.ask.with({ timeout }).totals())
+    const audit = await this.#retry(async () => this.#auditor?.ask.with({ timeoutMs: timeout }).totals())
     return { balances: Object.fromEntries(names.map((name, index) => [name, balances[index]])), audit }
   }
 
@@ -260,7 +264,7 @@ export class Application {
 
   /** @param {string} key @param {string} [id] */
   #ask(key, id) {
-    return this.#account(key).ask.with({ id, timeout: this.#bank.askTimeoutMs })
+    return this.#account(key).ask.with({ id, timeoutMs: this.#bank.askTimeoutMs })
   }
 
   /**

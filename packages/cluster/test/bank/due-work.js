@@ -49,7 +49,7 @@ export async function placeOrders(teller, dueMsMax, deposits) {
       // Report the order only after the attempt to cancel or replace it, because a backup may begin in between.
       const choice = teller.below(4)
       const second = choice < 2 ? await place({ id, replace: choice === 0 }) : undefined
-      const isCancelled = choice === 2 ? await deposits.unschedule(id) : second?.status === 'replaced'
+      const isCancelled = choice === 2 ? await deposits.cancelScheduled(id) : second?.status === 'replaced'
       teller.acknowledge({ type: 'order', id: first.order, isCancelled })
       if (second !== undefined)
         teller.acknowledge({ type: 'order', id: second.order, isCancelled: second.status === 'kept' })
@@ -66,7 +66,7 @@ export async function declareStatements(teller, statements) {
   do {
     for (const [id, options] of Object.entries(STATEMENTS)) {
       const replace = teller.below(2) === 0
-      const { dueMs, status } = await teller.retry(() => statements.schedule({}, { ...options, id, replace }))
+      const { dueAt: dueMs, status } = await teller.retry(() => statements.schedule({}, { ...options, id, replace }))
       teller.acknowledge({ type: 'statement', id, dueMs, isFirst: status === 'created' })
     }
   } while (await teller.next())

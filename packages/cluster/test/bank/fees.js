@@ -9,8 +9,8 @@ import assert from 'node:assert/strict'
 const isPoison = (cents) => cents % 11 === 0
 
 /** @param {import('./bank.js').Walrus} walrus @param {import('./bank.js').BankOptions} options */
-export async function openFeeTopics(walrus, { partitions, segmentBytes, copies }) {
-  const json = /** @type {const} */ ({ codec: 'json', partitions, segmentBytes, copies })
+export async function openFeeTopics(walrus, { partitions, segmentBytes, replicas }) {
+  const json = /** @type {const} */ ({ codec: 'json', partitions, segmentBytes, replicas })
   const [fees, audit] = await Promise.all([walrus.topic('fees', json), walrus.topic('fees.audit', json)])
   return { fees, audit }
 }
@@ -23,7 +23,7 @@ export function chargeFees(consumer, { fees, audit }) {
     if (isPoison(cents) || (cents % 5 === 0 && tx.attempt === 1)) throw new Error('no tariff')
     tx.append(audit, { id })
   }
-  return consumer.transform(charge, { max: 8, retryMs: [20], deadLetters: 'deposits.dead' })
+  return consumer.transform(charge, { recordsMax: 8, retryMs: [20], deadLetters: 'deposits.dead' })
 }
 
 /**

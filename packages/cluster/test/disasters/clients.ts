@@ -235,7 +235,7 @@ export class Clients {
   async #cancel(topic: Topic<string>, { value, sent, id }: Scheduled): Promise<void> {
     const { outcome } = sent
     sent.outcome = 'unknown'
-    const isCancelled = await topic.unschedule(id!).catch(unlessOutage)
+    const isCancelled = await topic.cancelScheduled(id!).catch(unlessOutage)
     this.#world.say(`  unscheduling ${value} (${id}) returns ${isCancelled}`)
     if (isCancelled !== undefined) sent.outcome = isCancelled ? 'refused' : outcome
     if (isCancelled) this.#setting.count('(records unscheduled)')

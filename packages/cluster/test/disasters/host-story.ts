@@ -157,7 +157,7 @@ export class HostStory {
     await this.#start(computer)
   }
 
-  async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
+  async #start(computer: Computer, recovery?: 'truncate'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
     // End the store's faults eventually. Failed requests are not retried here, and after each failure the log waits for its lease again.
     const healing = this.world.clock.after(FAULTY_OPENING_MS, () => this.#around.bucket.heal())
@@ -167,13 +167,13 @@ export class HostStory {
     try {
       await this.world.settled('the topic opens', this.#clients.attach(process))
     } catch (error) {
-      // Mode 'strict' cannot always distinguish lost pages from corruption. The guide advises mode 'tail' in that case.
+      // Mode 'strict' cannot always distinguish lost pages from corruption. The guide advises mode 'truncate' in that case.
       const mayHaveLostPages = this.#durability === 'os' && this.#disasters.includes('power failure')
       if (!mayHaveLostPages || recovery !== undefined || (error as { code?: string }).code !== 'SEGMENT_CORRUPT')
         throw error
-      this.#count("(openings repeated with 'tail')")
+      this.#count("(openings repeated with 'truncate')")
       process.kill(false)
-      return this.#start(computer, 'tail')
+      return this.#start(computer, 'truncate')
     }
     this.world.say(`${computer.folder} serves, after ${computer.disk.calls} calls to its disk`)
   }

@@ -75,7 +75,7 @@ export class MirroredProcess implements Application {
   }
 
   /** Resolves once the log is open and its Kafka port accepts connections. */
-  start(recovery?: 'tail'): Promise<void> {
+  start(recovery?: 'truncate'): Promise<void> {
     return this.run(async () => {
       this.#walrus = await this.#around.hosts.open({
         root: path.join(this.computer.folder, 'data'),

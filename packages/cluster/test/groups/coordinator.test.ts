@@ -1,15 +1,6 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
-import {
-  type Cursors,
-  CursorTable,
-  consumerFencedError,
-  cursorEnd,
-  type OffsetBounds,
-  PoolGauges,
-  WalrusError,
-} from '@walrus-log/core'
+import { type Cursors, CursorTable, cursorEnd, type OffsetBounds, PoolGauges, WalrusError } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { Heartbeats } from '#cluster/client/heartbeats.js'
 import { GroupCoordinator, LONG_POLL_MS } from '#cluster/groups/coordinator.js'
 import { SESSION_TIMEOUT_MS } from '#cluster/groups/session-timeout.js'
 import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
@@ -218,13 +209,6 @@ describe('a group coordinator', () => {
       expect([next.told?.isAssigned, partitionsOf(next)]).toEqual([true, partitions])
     },
   )
-})
-
-test('a member retries its heartbeat if a coordinator of an earlier version drops the member during the call', async () => {
-  const shares = [{ partition: 0, generation: 1, offset: 0, isRevoked: false }]
-  const answers = [() => Promise.reject(consumerFencedError('g')), async () => ({ shares, moves: [] })]
-  const memberships = new Heartbeats(() => answers.shift()?.() ?? new Promise(() => {}))
-  expect(await memberships.attend({ ...NEWCOMER, id: 1, shares: [] })).toMatchObject({ shares })
 })
 
 test.each([2, 3, 8])(

@@ -163,7 +163,7 @@ test('a native cursor past the last record is clamped to the end offset that Kaf
     const topic = await done(worker.open(name))
     await done(topic.producer().appendBatch(['a', 'b']))
     // Opening a named producer writes a marker, which occupies an offset.
-    await done(worker.destination.openProducer('p', [{ topic: name, createdMs: topic.config.createdMs, partition: 0 }]))
+    await done(worker.destination.openProducer('p', [{ topic: name, createdMs: topic.config.createdAt, partition: 0 }]))
     const group = groupRequests(connect(first), 'g', name)
     await done(group.commit({ offset: 0 }))
     await world.pass(5000)

@@ -51,7 +51,7 @@ test("a cluster's backup can be opened as an embedded log or adopted as a new cl
     const refused = await run('restore', topic, '--dir', byCommand, ...cluster)
     expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('walrus cluster adopt') })
   }
-  await walrus.topic('lonely', { partitions: 3, copies: 1 })
+  await walrus.topic('lonely', { partitions: 3, replicas: 1 })
   await until('the node has its partition of the topic', async () => {
     const { code, stderr } = await run('backup', temporaryDirectory(), ...folder)
     return code === 2 && /has no replica of partitions lonely.*--cluster/.test(stderr)

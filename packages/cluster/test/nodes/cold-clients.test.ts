@@ -20,7 +20,7 @@ test('a consumer group and a scan read records that exist only in the object sto
 
   const consumed: number[] = []
   const first = topic.consumer('billing', { follow: false })
-  for (const { value } of await first.read({ max: 70, wait: true })) consumed.push(value)
+  for (const { value } of await first.read({ limit: 70, wait: true })) consumed.push(value)
   await first.commit()
   await first.close()
   await topic.consumer('billing', { follow: false }).each(({ value }) => void consumed.push(value))

@@ -80,7 +80,7 @@ test('the largest input is copied forward on a data thread, and runs under the n
   onTestFinished(() => walrus.close())
   const jobs = await walrus.queue<Uint8Array, Uint8Array>('jobs', { codec: 'bytes' })
   const partition = async () => (await walrus.clusterState())!.topics.find(({ name }) => name === 'jobs')!.partitions[0]
-  const leader = async () => nodes[(await partition()).holder - 1]
+  const leader = async () => nodes[(await partition()).leader - 1]
   await until('the replica has moved', async () => (await leader()).moveReplica('jobs/0', 1))
 
   const input = Buffer.alloc(RECORD_BYTES_MAX - 'large'.length, 'input')

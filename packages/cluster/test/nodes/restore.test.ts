@@ -64,7 +64,7 @@ test("a running node's backup can be restored into a new cluster without duplica
     codec: 'msgpack',
     retention: { bytes: 1e9 },
     compression: 'lz4',
-    copies: 2,
+    replicas: 2,
   } as const
   const orders = await old.walrus.topic('orders', settings)
   // The same key goes to two partitions, so a restore cannot partition by key. Opening the named producer uses up an offset.

@@ -68,7 +68,7 @@ test('positions and schedule ids stay valid when a log is adopted by a cluster, 
   await node.append('later', 5)
   const later = await readFrom(node.orders)
   expect(await errorOf(readFrom(node.orders, lost.position))).toMatchObject({ code: 'LOG_DIVERGED', offset: 10 })
-  expect(await node.orders.unschedule(lostJob.id)).toBe(false)
+  expect(await node.orders.cancelScheduled(lostJob.id)).toBe(false)
   await node.stop()
 
   await adopt(backup)
@@ -79,7 +79,7 @@ test('positions and schedule ids stay valid when a log is adopted by a cluster, 
   expect(error).toMatchObject({ code: 'LOG_DIVERGED', offset: 40 })
   expect((await readFrom(node.orders, error.resumeAt)).values).toEqual(named('last', 10))
   expect((await readFrom(node.orders, kept.position)).values).toEqual([...named('new', 30), ...named('last', 10)])
-  const cancelled = await Promise.all([lostJob, hostJob, newJob].map(({ id }) => node.orders.unschedule(id)))
+  const cancelled = await Promise.all([lostJob, hostJob, newJob].map(({ id }) => node.orders.cancelScheduled(id)))
   expect(cancelled).toEqual([false, true, true])
 })
 

@@ -22,10 +22,10 @@ test('a stage writes each record once when the coordinator is killed', async () 
   const coordinator = (await walrus.clusterState())!.topics.find(({ name }) => name === '__cursors')!.partitions[0]
   await orders.consumer('billing', { follow: false }).transform(
     async ({ value }, tx) => {
-      if (value === 100) await nodes.kill(coordinator.holder)
+      if (value === 100) await nodes.kill(coordinator.leader)
       tx.append(invoices, value)
     },
-    { max: 10 },
+    { recordsMax: 10 },
   )
   expect(await valuesOf(invoices)).toEqual(numbers(200))
 })

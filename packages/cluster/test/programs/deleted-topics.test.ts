@@ -10,7 +10,7 @@ test('a client that keeps opening topics closes those that others have deleted, 
   const topics: Topic[] = []
   for (let number = 0; number < 5; number++) {
     const topic = await done(client.open(`job-${number}`, { partitions: 16 }))
-    await done(world.at(world.serving[0]).deleteTopic(topic.name, topic.config.createdMs))
+    await done(world.at(world.serving[0]).deleteTopic(topic.name, topic.config.createdAt))
     topics.push(topic)
   }
   await world.until('the first topics are closed', () => topics.slice(0, 3).every(isClosed))

@@ -109,7 +109,7 @@ class Extremes implements Load {
       sent.isStored = true
       return {
         topic: config.name,
-        createdMs: config.createdMs,
+        createdMs: config.createdAt,
         partition: index % config.partitions,
         records: region.u8.slice(BATCH_HEADER_BYTES, length),
         recordCount: 1,

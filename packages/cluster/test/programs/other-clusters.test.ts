@@ -103,7 +103,7 @@ test('a client that only waits for records is notified exactly once if another c
   const cluster = new ClusterDestination(world.program().machine, [clientAddress(own)], 60_000, identity)
   await done(cluster.topics())
   await swap()
-  cluster.ends({ topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }, 0).catch(() => {})
+  cluster.ends({ topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }, 0).catch(() => {})
   await world.pass(20_000)
   expect(reasons).toEqual([expect.stringMatching(NAMES_BOTH)])
 })

@@ -15,7 +15,7 @@ async function followingScene() {
   const reads = vi.spyOn(client.destination, 'read')
   const next = batches.next().then(({ value }) => [...value!].map((record) => record.value))
   await world.pass(10)
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   const appendElsewhere = (bytes: number) =>
     done(client.destination.append(place, { batch: batchWith(bytes), isFirst: true }))
   return { ...scene, aborter, reads, next, appendElsewhere }

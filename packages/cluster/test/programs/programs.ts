@@ -222,7 +222,7 @@ export class Programs implements Load {
       const checkpoint = oneOf(random, CHECKPOINTS)
       const consumer = topic.consumer('workers', { checkpoint })
       do {
-        for (const { partition, offset, value } of await consumer.read({ wait: true, max: 3 })) {
+        for (const { partition, offset, value } of await consumer.read({ wait: true, limit: 3 })) {
           this.#world.say(`  program ${connected.program.host} handles ${value}, at ${offset} of ${partition}`)
           this.#handled[partition][offset] ??= value
           if (this.#handled[partition][offset] !== value)

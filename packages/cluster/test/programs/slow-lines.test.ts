@@ -56,7 +56,7 @@ test('reads on a slow link do not extend the timeout of an append that cannot be
   await done(append(producer, 'x'.repeat(5000)))
   world.net.slow.set(`${leader.host}>${host}`, SLOW)
   for (const node of world.nodes) if (node !== leader) node.isHanging = true
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   let reads = 0
   const readOn = async (): Promise<never> => {
     for (; ; reads++) await client.destination.read(place, 0, 1, 1)
@@ -70,7 +70,7 @@ test('reads on a slow link do not extend the timeout of an append that cannot be
 
 test("a batch that is larger than a reader's window is downloaded once", async () => {
   const { client, topic, done } = await networkScene(1, TIMEOUT_MS)
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   await done(client.destination.append(place, { batch: batchWith(1_100_000), isFirst: true }))
   const reads = vi.spyOn(client.destination, 'read')
   expect((await done(client.read(topic, 0)))[0]).toHaveLength(1_100_000)

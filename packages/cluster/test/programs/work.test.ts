@@ -18,7 +18,7 @@ async function withPrograms(ways: Partial<Ways> = {}) {
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('the call completes', promise)
   for (const { log } of programs) onTestFinished(() => log.kill())
   const topics = await done(Promise.all(programs.map((program) => program.open('jobs'))))
-  const place = { topic: 'jobs', createdMs: topics[0].config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topics[0].config.createdAt, partition: 0 }
   const producer = topics[0].producer()
   await done(append(producer, 'first'))
   onTestFinished(() => void vi.restoreAllMocks())

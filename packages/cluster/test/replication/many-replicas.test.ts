@@ -56,7 +56,7 @@ test.skipIf(!existsSync(FILES))('many topics accept records with only a few hund
     const args = { key: `t${topic}/0`, partition: 0, config, limits, resigned: 0, thread, onStarted() {} }
     const replica = system.spawn(definition, { args })
     replica.tell.addLeases([{ number: 1, holder: 1, generation: 1, first: 0, copies: [1] }])
-    return replica.ask.with({ timeout: 120_000 }).append(submission)
+    return replica.ask.with({ timeoutMs: 120_000 }).append(submission)
   }
   const accepted = await Promise.all(Array.from({ length: 180 }, (_, topic) => appendTo(topic)))
   expect(accepted).not.toContain(false)

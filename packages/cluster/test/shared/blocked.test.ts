@@ -45,7 +45,7 @@ test("a blocked process that runs the entity shows in the inbox's lag, and is na
   await until('a timeout names it', async () => {
     const error = await accounts
       .get('a')
-      .ask.with({ timeout: 1500 })
+      .ask.with({ timeoutMs: 1500 })
       .balance()
       .catch((error) => error)
     expect(error.code).toBe('ASK_TIMEOUT')
@@ -77,7 +77,7 @@ test('with blockedTimeoutMs, entities move away from a blocked process and back,
   await block()
   const accounts = await walrus.entities<Account>(programUrl('account'), { topic: 'accounts', threads: 1 })
   const deposit = () =>
-    Promise.all([...'abcdef'].map((key) => accounts.get(key).ask.with({ timeout: 60_000 }).deposit(1)))
+    Promise.all([...'abcdef'].map((key) => accounts.get(key).ask.with({ timeoutMs: 60_000 }).deposit(1)))
   expect(await deposit()).toEqual(Array(6).fill(2))
   expect(await blocker()).toMatchObject({ partitions: [] })
   child.stdin!.end()

@@ -229,7 +229,7 @@ test('a leader that is idle when its thread dies does not resume the same lease'
 test('a waiting reader gets no error when the thread that serves it dies', async () => {
   const { world, client, topic, add, done, spread } = await scene()
   const leader = await spread()
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   const { next } = await done(client.destination.ends(place))
   const followed = client.destination.ends(place, next)
   await world.pass(100)
@@ -276,7 +276,7 @@ test("without a majority, a thread's port refuses appends before they are writte
   for (const node of world.nodes) if (node !== leader) world.kill(node, false)
   await world.pass(8000)
   const [submissions, before] = [vi.spyOn(Replica.prototype, 'submit'), world.net.atThreadPorts.fromClients]
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   const batch = batchOf([{ value: Buffer.from('late') }], {
     producerId: 2 ** 52 + 7,
     producerEpoch: 0,

@@ -1,7 +1,7 @@
 // `walrus topic`: lists, creates, describes, alters and deletes topics.
 
 import type { TopicStats } from '@walrus-log/actors'
-import { type Codec, checkName, WalrusError } from '@walrus-log/core'
+import { type Codec, checkName, topicInfoOf, WalrusError } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -10,7 +10,6 @@ import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { placeFlags } from '../options/hints.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from '../options/topic-settings.js'
-import { jsonWithTimes } from '../output/json-times.js'
 import { count, counted, lagNotes, queueNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { printable } from '../output/record-text.js'
@@ -61,14 +60,15 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
     settings: { ...settingsOf(options), codec: options.codec },
     ifNotExists: options.ifNotExists,
   }
-  const { config, created } = await perform('createTopic', input, options, { stderr, create: true })
+  const { config: sent, created } = await perform('createTopic', input, options, { stderr, create: true })
+  const config = topicInfoOf(sent)
   if (options.json)
     stdout.line(
-      jsonWithTimes({
+      JSON.stringify({
         dir: locationOf(options),
         topic: name,
         created,
-        replicas: config.copies,
+        replicas: config.replicas,
         config,
       }),
     )
@@ -83,7 +83,8 @@ async function describeTopic(
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
   const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
-  if (options.json) stdout.line(jsonWithTimes({ dir: locationOf(options), ...stats, replicas: config.copies, config }))
+  if (options.json)
+    stdout.line(JSON.stringify({ dir: locationOf(options), ...stats, replicas: config.replicas, config }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
@@ -115,11 +116,17 @@ async function alterTopic(
     const message = "no setting was given; 'walrus topic alter --help' lists them"
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'options' })
   }
-  const { before, config } = await perform('alterTopic', { topic: name, settings: settingsOf(options) }, options, {
-    stderr,
-  })
+  const { before, config: sent } = await perform(
+    'alterTopic',
+    { topic: name, settings: settingsOf(options) },
+    options,
+    {
+      stderr,
+    },
+  )
+  const config = topicInfoOf(sent)
   if (options.json) {
-    stdout.line(jsonWithTimes({ dir: locationOf(options), topic: name, replicas: config.copies, config }))
+    stdout.line(JSON.stringify({ dir: locationOf(options), topic: name, replicas: config.replicas, config }))
     return EXIT_OK
   }
   stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))

@@ -2,7 +2,6 @@
 
 import type { ClusterStatus, PartitionStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import { isMajoritySilent } from '@walrus-log/cluster/internal/replication/lease.js'
-import { statusWithReplicas } from '@walrus-log/core'
 import { EXIT_DEGRADED, EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { counted } from '../output/numbers.js'
 
@@ -22,7 +21,6 @@ export function healthOf(status: ClusterStatus): ClusterHealth {
   return {
     ...status,
     nodes: nodes.map((node) => ({ ...node, neededFor: stoppedWithout(status, answering, node.id) })),
-    topics: status.topics.map(statusWithReplicas),
     stopped: stoppedWithout(status, answering),
     lacks: [...nodeProblems(status), ...topicProblems(status)],
   }

@@ -1,14 +1,14 @@
 // `walrus cluster rebalance`: shows the balancing plan and its progress, waits for it to finish, and turns balancing off and on.
 
 import type { BalanceStatus } from '@walrus-log/cluster/internal/balancing/status.js'
-import { isWalrusError, placementWithReplicas } from '@walrus-log/core'
+import { isWalrusError } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_FAILED, EXIT_OK, isDenial } from '../exit-code.js'
 import { clusterFlags } from '../options/hints.js'
 import { parseSeconds } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
+import { jsonOfResponse } from '../output/json-keys.js'
 import { count, counted } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
@@ -54,7 +54,7 @@ export function addRebalance(cluster: Command, context: CommandContext, action: 
         const status = wait === undefined ? await fetchStatus(given) : await waitFor(given, wait, context)
         context.stdout.line(
           json
-            ? jsonOf(status)
+            ? jsonOfResponse(status)
             : textOf(status, clusterFlags(given.cluster[0], context.givenCredentials), context.stdout),
         )
         return wait === undefined || status.isBalanced ? EXIT_OK : EXIT_FAILED
@@ -91,15 +91,6 @@ async function waitFor(options: ClusterOptions, seconds: number, { stderr }: Com
 function progressText({ isBalanced, movesLeft, movesDone }: BalanceStatus): string {
   if (isBalanced) return 'the cluster is balanced'
   return movesLeft === 0 ? 'no move is planned yet' : `${counted(movesLeft, 'move')} left, ${count(movesDone)} done`
-}
-
-function jsonOf(status: BalanceStatus): string {
-  const moves = status.moves.map((move) => ({
-    ...move,
-    from: placementWithReplicas(move.from),
-    to: placementWithReplicas(move.to),
-  }))
-  return jsonWithTimes({ ...status, moves })
 }
 
 function textOf(status: BalanceStatus, flag: string, output: Pick<Output, 'colours' | 'columns'>): string {

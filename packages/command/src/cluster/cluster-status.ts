@@ -7,7 +7,7 @@ import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
 import { EXIT_FAILED, EXIT_OK, isDenial } from '../exit-code.js'
 import { parseSeconds } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
+import { jsonOfResponse } from '../output/json-keys.js'
 import { count } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
@@ -35,7 +35,7 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
     .action(({ json, wait, ...options }: ClusterOptions & { json?: boolean; wait?: number }) =>
       action(async () => {
         const health = wait === undefined ? await statusOf(options) : await waitFor(options, wait, context)
-        context.stdout.line(json ? jsonWithTimes(health) : textOf(health, context.stdout))
+        context.stdout.line(json ? jsonOfResponse(health) : textOf(health, context.stdout))
         if (wait === undefined) return exitCodeOfHealth(health)
         return isHealthy(health) ? EXIT_OK : EXIT_FAILED
       }),

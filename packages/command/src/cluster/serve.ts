@@ -22,7 +22,6 @@ interface ServeOptions {
   raftHost: string
   raftAdvertiseHost?: string
   clientPort: number
-  port?: number
   clientHost: string
   clientAdvertise?: Address
   httpPort?: number
@@ -79,7 +78,6 @@ export function addServe(program: Command, context: CommandContext, action: Comm
         .argParser(port)
         .default(NODE_DEFAULTS.clientPort),
     )
-    .addOption(new Option('--port <port>', 'the same').argParser(port).hideHelp())
     .option('--client-host <host>', 'address to listen on for clients', NODE_DEFAULTS.clientHost)
     .addOption(
       new Option('--client-advertise <host:port>', 'address at which clients reach this node, if different').argParser(
@@ -216,14 +214,13 @@ async function run(
 ): Promise<number> {
   const log = (message: string, level: LogLevel = 'info', event?: string): void => write(lineOf(level, message, event))
   const signal = context.interruptible('server')
-  const { port: oldPort, clientPort, join, initialPeer } = options
+  const { join, initialPeer } = options
   // Imported here, so that the other subcommands do not load the node's code.
   const { runNode } = await import('@walrus-log/cluster/internal/node/run-node.js')
   const settings = {
     ...options,
     ...secretOf(options, context.env, flagOf),
     tlsNames: options.tlsName,
-    clientPort: oldPort ?? clientPort,
     join: join ? [join] : [],
     initialPeers: initialPeer,
   }

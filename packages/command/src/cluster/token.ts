@@ -12,7 +12,7 @@ import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { type CredentialFlags, flagOf } from '../options/credential-options.js'
 import { withCluster } from '../options/hints.js'
 import { parseLifetime, repeatable } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
+import { jsonOfResponse } from '../output/json-keys.js'
 import { ALIVE_S, type ClusterOptions, chooseNode, clusterOption, nodeAt, timeoutOption } from '../text-protocol/ask.js'
 import { rightsText, tokensText } from './token-text.js'
 
@@ -59,7 +59,7 @@ export function addToken(program: Command, context: CommandContext, action: Comm
     .action((options: SecretOptions & { json?: boolean }) =>
       action(async () => {
         const names = await (await nodeWithSecret(options, env)).listTokens()
-        stdout.line(options.json ? jsonWithTimes({ names }) : tokensText(names, Date.now(), stdout))
+        stdout.line(options.json ? jsonOfResponse({ names }) : tokensText(names, Date.now(), stdout))
         return EXIT_OK
       }),
     )

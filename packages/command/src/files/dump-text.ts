@@ -6,7 +6,7 @@ import { printable, timeText } from '../output/record-text.js'
 
 /** Bytes are printed as a string if they are valid UTF-8, and otherwise as `{ "base64": … }`. */
 export function itemAsJson(item: DumpItem): string {
-  return JSON.stringify(item.type === 'segment' ? { ...item, createdAt: item.createdMs } : item, (_, value) => {
+  return JSON.stringify(item, (_, value) => {
     if (!(value instanceof Uint8Array)) return value
     return isUtf8(value) ? textOf(value) : { base64: base64Of(value) }
   })
@@ -16,7 +16,7 @@ export function itemAsJson(item: DumpItem): string {
 export function itemAsLine(item: DumpItem, columns: number): string {
   switch (item.type) {
     case 'segment':
-      return `segment ${hex(item.segmentId)}, partition ${item.partition}, base offset ${item.baseOffset}, epoch ${item.leaseEpoch}, created ${timeText(item.createdMs)}, ${item.acknowledgedOffset} acknowledged at creation${compressionText(item)}`
+      return `segment ${hex(item.segmentId)}, partition ${item.partition}, base offset ${item.baseOffset}, epoch ${item.leaseEpoch}, created ${timeText(item.createdAt)}, ${item.acknowledgedOffset} acknowledged at creation${compressionText(item)}`
     case 'batch':
       return `byte ${item.position}: offsets ${item.offset} to ${item.offsetTo - 1}, ${item.bytes} bytes, epoch ${item.leaseEpoch}, ${item.acknowledgedOffset} acknowledged, producer ${hex(item.producerId)}/${item.producerEpoch} from ${item.sequenceFirst}`
     case 'record': {

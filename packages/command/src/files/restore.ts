@@ -3,7 +3,7 @@
 import type { Walrus } from '@walrus-log/actors'
 import type { RestoredTopic } from '@walrus-log/cluster/internal/backup/restore-topic.js'
 import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
-import { NodeFileSystem } from '@walrus-log/core'
+import { NodeFileSystem, storedConfigOf } from '@walrus-log/core'
 import { Argument, type Command } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -37,7 +37,7 @@ async function runRestore(topic: string, options: RestoreOptions, context: Comma
   const { requireRestorable, restoreTopic } = await import('@walrus-log/cluster/internal/backup/restore-topic.js')
   const fromBackup = async (backup: Walrus): Promise<RestoredTopic> => {
     const source = await existingTopic(backup, topic)
-    const warning = requireRestorable(new NodeFileSystem(), backup.directory, source.config, partial)
+    const warning = requireRestorable(new NodeFileSystem(), backup.directory, storedConfigOf(source.config), partial)
     if (warning !== undefined) context.stderr.line(`warning: ${warning}`)
     const place = { dir, cluster: cluster.map(nameOf), timeout, credentials }
     return withLog(place, (walrus) => restoreTopic(source, walrus, signal), { signal })

@@ -34,7 +34,7 @@ interface VerifyCommandOptions extends CommonOptions {
 }
 
 function parseRepair(text: string): RepairMode {
-  if (text === 'truncate' || text === 'cut') return 'cut'
+  if (text === 'truncate') return 'cut'
   if (text === 'skip') return text
   throw new InvalidArgumentError('Allowed choices are truncate, skip.')
 }
@@ -47,7 +47,7 @@ export function addVerify(program: Command, context: CommandContext, action: Com
     .addOption(
       new Option(
         '--repair <how>',
-        'truncate (formerly cut): end each partition at its first damage; skip: keep all intact data, and report gaps to readers. Each changed file is saved as <file>.damaged-<time>',
+        'truncate: end each partition at its first damage; skip: keep all intact data, and report gaps to readers. Each changed file is saved as <file>.damaged-<time>',
       )
         .choices(['truncate', 'skip'])
         .argParser(parseRepair),

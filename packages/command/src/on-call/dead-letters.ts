@@ -10,7 +10,6 @@ import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { placeFlags } from '../options/hints.js'
 import { parseCount } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
 import { count, counted } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
@@ -55,7 +54,7 @@ export function addDeadLetters(program: Command, context: CommandContext, action
         const { stdout, stderr } = context
         const input = { topic, ...choiceOf(options), limit: options.limit, lengthMax: UNLIMITED_LENGTH }
         const list = await perform('deadLetters', input, options, { stderr, signal: context.interruptible() })
-        if (options.json) stdout.line(jsonWithTimes({ dir: locationOf(options), topic, ...list }))
+        if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, ...list }))
         else showLetters(topic, list, stdout)
         if (list.count === 0) await hintAtOtherTopics(topic, options, stderr)
         return EXIT_OK
@@ -74,7 +73,7 @@ function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf
   const rows = errors.map((error) => [
     ...[error.pattern, error.topic, error.group].map(printable),
     count(error.count),
-    timeText(error.lastMs),
+    timeText(error.lastAt),
   ])
   if (rows.length > 0) stdout.line(renderTable(['error', 'topic', 'group', 'letters', 'last'], rows, stdout))
   const others = errors.reduce((left, error) => left - error.count, chosen)

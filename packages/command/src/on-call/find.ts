@@ -8,7 +8,6 @@ import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { countFrom } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
 import { count, counted } from '../output/numbers.js'
 import { ProgressReporter } from '../output/progress-reporter.js'
 import { fitToLine, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
@@ -51,7 +50,7 @@ async function find(
   const found = await perform('find', input, options, { signal: interruptible(), progress }).finally(() =>
     reporter.end(),
   )
-  if (options.json) stdout.line(jsonWithTimes({ dir: locationOf(options), ...found }))
+  if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), ...found }))
   else {
     for (const sighting of found.timeline) for (const line of linesOf(sighting)) stdout.line(fitToLine(line, stdout))
     for (const { topic, state, eventsAfterState } of found.entities) {
@@ -76,7 +75,7 @@ const coverageText = ({ timeline, recordsSearched, topicsSearched, topics }: Fou
   `found ${count(timeline.length)} in ${counted(recordsSearched, 'record')}; searched ${count(topicsSearched)} of ${counted(topics, 'topic')}`
 
 function linesOf(sighting: Sighting): string[] {
-  const head = `${timeText(sighting.timeMs)}  ${sighting.kind.padEnd(11)}  ${sighting.topic}`
+  const head = `${timeText(sighting.at)}  ${sighting.kind.padEnd(11)}  ${sighting.topic}`
   if (sighting.kind === 'reminder') return [`${head}  ${reminderText(sighting.reminder)}`]
   if (sighting.kind === 'job') {
     const { state, input, error } = sighting.job

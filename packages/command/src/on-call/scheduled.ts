@@ -8,7 +8,6 @@ import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
 import { locationOf } from '../log/open-log.js'
 import { perform } from '../log/perform.js'
 import { parseCount } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
 import { counted } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText, UNLIMITED_LENGTH } from '../output/record-text.js'
@@ -94,7 +93,7 @@ async function list(topic: string | undefined, options: ListOptions, context: Co
   const input = { topic, key, recurring, limit, lengthMax: UNLIMITED_LENGTH }
   const listed = await perform('scheduled', input, options, { stderr })
   const { count, records, failures = [] } = listed
-  if (options.json) stdout.line(jsonWithTimes({ dir: locationOf(options), topic, ...listed }))
+  if (options.json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, ...listed }))
   else {
     const where = topic ?? (failures.length > 0 ? 'the topics that could be read' : 'all topics')
     stdout.line(`${counted(count, recurring ? 'recurring record' : 'record')} scheduled for ${where}`)

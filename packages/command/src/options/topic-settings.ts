@@ -2,7 +2,7 @@
 
 import type { AlterOptions } from '@walrus-log/actors'
 import type { SettingChanges } from '@walrus-log/console/internal/operations/topics.js'
-import { PARTITIONS_MAX, REPLICAS_MAX, replicasAsCopies, type TopicConfig } from '@walrus-log/core'
+import { PARTITIONS_MAX, REPLICAS_MAX, type TopicInfo } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import { count, durabilityText } from '../output/numbers.js'
 import { countFrom, parseCount, parseDurability } from './option-values.js'
@@ -21,14 +21,12 @@ export interface SettingFlags
 }
 
 const parseLimit = (text: string): Limit => (text === 'none' ? text : parseCount(text))
-const parseReplicas = countFrom(1, REPLICAS_MAX)
 
 export function addSettingOptions(command: Command): Command {
   return command
     .option('--partitions <number>', 'number of partitions, which can only be increased', countFrom(1, PARTITIONS_MAX))
     .option('--durability <level>', 'disk, os, none, store, or the milliseconds between two syncs', parseDurability)
-    .option('--replicas <number>', 'replicas of each partition in a cluster (formerly --copies)', parseReplicas)
-    .addOption(new Option('--copies <number>').argParser(parseReplicas).hideHelp())
+    .option('--replicas <number>', 'replicas of each partition in a cluster', countFrom(1, REPLICAS_MAX))
     .option('--retention-ms <ms>', 'keep records for at least this long; none: no such limit', parseLimit)
     .option('--retention-bytes <bytes>', 'keep at least this much of each partition, or none', parseLimit)
     .option('--retention-records <number>', 'keep at least this many records of each partition, or none', parseLimit)
@@ -51,13 +49,12 @@ export function addSettingOptions(command: Command): Command {
 
 /** Each flag changes one retention limit, and leaves the other limits unchanged. */
 export function settingsOf(flags: SettingFlags): SettingChanges {
-  const { partitions, durability, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
+  const { partitions, durability, replicas, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
   const { retentionMs: ms, retentionBytes: bytes, retentionRecords: records } = flags
   return {
     partitions,
     durability,
-    // Use the former name `copies`, because the operation may run in an older application that knows only that name.
-    copies: replicasAsCopies(flags).copies,
+    replicas,
     segmentBytes,
     segmentEntries,
     segmentMs: flags.segmentMs === 'none' ? null : flags.segmentMs,
@@ -78,15 +75,9 @@ function limitsOf(given: Record<string, Limit>): SettingChanges['retention'] {
 }
 
 /** One row for each setting that the topic has. */
-export function settingRows({
-  name: _name,
-  replicas: _replicas,
-  durability,
-  createdMs,
-  ...settings
-}: TopicConfig): string[][] {
-  const rows = Object.entries(settings).map(([name, value]) => [name === 'copies' ? 'replicas' : name, textOf(value)])
-  return [...rows, ['durability', durabilityText(durability)], ['created', new Date(createdMs).toISOString()]]
+export function settingRows({ name: _name, durability, createdAt, ...settings }: TopicInfo): string[][] {
+  const rows = Object.entries(settings).map(([name, value]) => [name, textOf(value)])
+  return [...rows, ['durability', durabilityText(durability)], ['created', new Date(createdAt).toISOString()]]
 }
 
 function textOf(value: unknown): string {

@@ -1,6 +1,6 @@
 // `walrus stats`: prints offsets, sizes and consumer lag, once or repeatedly.
 
-import type { TopicConfig, TopicStats, Walrus } from '@walrus-log/actors'
+import type { TopicInfo, TopicStats, Walrus } from '@walrus-log/actors'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -11,7 +11,6 @@ import { existingTopic, locationOf, withLog } from '../log/open-log.js'
 import { listedTopicStats } from '../log/topic-stats.js'
 import { placeFlags } from '../options/hints.js'
 import { parseCount, parseSeconds } from '../options/option-values.js'
-import { jsonWithTimes } from '../output/json-times.js'
 import { count, lagNotes, queueNotes } from '../output/numbers.js'
 import { printable } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -58,7 +57,7 @@ async function watchStats(
   const isRemote = options.cluster !== undefined || isUrl(options.dir)
   let rows = 0
   const show = (sample: Sample): string => {
-    if (json) return printable(jsonWithTimes(sample))
+    if (json) return printable(JSON.stringify(sample))
     if (!stdout.isTerminal) return sampleLines(sample, isRemote).join('\n')
     const tables = sampleTables(sample, stdout, isRemote)
     rows = rowsOf(tables, stdout.columns)
@@ -83,7 +82,7 @@ async function watchStats(
 
 type MarkedStats = TopicStats & { isQueue?: true }
 
-const marked = (stats: TopicStats, { owner }: TopicConfig): MarkedStats =>
+const marked = (stats: TopicStats, { owner }: TopicInfo): MarkedStats =>
   owner === 'queue' ? { ...stats, isQueue: true } : stats
 
 async function topicStats(walrus: Walrus, name: string | undefined): Promise<MarkedStats[]> {

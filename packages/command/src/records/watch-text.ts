@@ -80,8 +80,8 @@ export function rowsOf(text: string, columns: number | undefined): number {
   return lengths.reduce((rows, length) => rows + Math.max(Math.ceil(length / (columns || length || 1)), 1), 0)
 }
 
-export function sampleLines({ timeMs, topics, process }: Sample, isRemote = false): string[] {
-  const time = new Date(timeMs).toISOString()
+export function sampleLines({ at, topics, process }: Sample, isRemote = false): string[] {
+  const time = new Date(at).toISOString()
   const lines: string[] = []
   for (const { topic, isQueue, records, recordsPerSecond, bytesPerSecond, groups } of topics) {
     const [kind, unit] = isQueue ? ['queue', 'jobs'] : ['topic', 'records']

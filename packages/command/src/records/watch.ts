@@ -7,7 +7,7 @@ import { existingTopic } from '../log/open-log.js'
 
 /** One sample of a log's statistics, with the rates since the previous sample. */
 export interface Sample {
-  timeMs: number
+  at: number
   /** Time since the previous sample. Null in the first sample, as are all rates. */
   seconds: number | null
   topics: WatchedTopic[]
@@ -171,7 +171,7 @@ export function compare(reading: Reading, before: Reading | undefined): Sample {
       }
     }),
   }
-  return { timeMs: Date.now(), seconds, topics, process: process ?? null }
+  return { at: Date.now(), seconds, topics, process: process ?? null }
 }
 
 const endOf = (partitions: TopicStats['partitions']): number => partitions.reduce((sum, { next }) => sum + next, 0)

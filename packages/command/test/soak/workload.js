@@ -162,7 +162,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     return /** @type {import('walrus-log').Entities<import('./counter.actor.js').Counter>} */ (entities)
   })
   /** @param {string} key */
-  const askCounter = async (key) => (await counters()).get(key).ask.with({ timeout: TIMEOUT_MS })
+  const askCounter = async (key) => (await counters()).get(key).ask.with({ timeoutMs: TIMEOUT_MS })
   let added = 0
   let journaledCount = 0
   for (const topic of [events, dead]) follow(topic).catch(onFault)
@@ -182,7 +182,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     },
     async consumer() {
       const consumer = fixed.consumer('kept', { checkpoint: 'manual' })
-      await consumer.peek({ max: 1 })
+      await consumer.peek({ limit: 1 })
       await consumer.close()
     },
     transaction: () =>
@@ -201,7 +201,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     async actor(round) {
       const local = defineActor(() => ({ echo: (/** @type {number} */ number) => number }))
       const ref = await (round % 2 ? walrus.spawn(local) : walrus.spawn(ECHO, { placement: 'shared' }))
-      assert.equal(await ref.ask.with({ timeout: TIMEOUT_MS }).echo(round), round)
+      assert.equal(await ref.ask.with({ timeoutMs: TIMEOUT_MS }).echo(round), round)
       await walrus.stop(ref)
     },
     async console(round) {
@@ -244,12 +244,12 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
     'idle-queue': (round) => usedQueue(`idle-${round}`),
     compaction: (round) => profiles.append({ source: 'profiles', number: round }, { key: `key ${round % KEYS}` }),
     async journal() {
-      await (await journaled()).ask.with({ timeout: TIMEOUT_MS }).add('')
+      await (await journaled()).ask.with({ timeoutMs: TIMEOUT_MS }).add('')
       journaledCount++
     },
     async 'new-entity'(round) {
       assert.equal(await (await askCounter(`new ${round}`)).add(''), 1)
-      await (await counters()).delete(`new ${round}`, { timeout: TIMEOUT_MS })
+      await (await counters()).delete(`new ${round}`, { timeoutMs: TIMEOUT_MS })
     },
     async 'new-group'(round) {
       let count = 0
@@ -296,7 +296,7 @@ export async function openWorkload(walrus, { addresses, kafkaAddress, paddingByt
       await topic.append(numbered('client'))
       await other.transaction((tx) => tx.append(topic, numbered('client')))
       await topic.schedule(numbered('client'), { afterMs: 50 })
-      await (await other.topic('fixed')).consumer('clients', { checkpoint: 'manual' }).peek({ max: 1 })
+      await (await other.topic('fixed')).consumer('clients', { checkpoint: 'manual' }).peek({ limit: 1 })
       await other.close()
     }
     operations['text-connection'] = async (round) => {

@@ -16,15 +16,14 @@ interface Key {
 
 const PAGE = readFileSync(new URL('../../../../docs/reference/command-output.md', import.meta.url), 'utf8')
 const BLOCKS = [...PAGE.matchAll(/^```text\n(.*?)^```/gms)].map(([, block]) => block).join('')
-const DEPRECATED = new Map([...PAGE.matchAll(/^\| `(\w+)` \| `(\w+)` \|$/gm)].map(([, key, old]) => [old, key]))
 /** The keys of the API's types are documented by their declarations. */
 const isOpaque = (name: string): boolean => name === 'any' || PAGE.includes(`[\`${name}\`](../../api/`)
 
 export class DocumentedKeys {
   /** The shape of each command, and each named shape. */
   readonly #shapes = new Map<string, Shape>()
-  /** The commands, the paths of keys and the deprecated names that have not been printed yet. */
-  readonly unseen = new Set(DEPRECATED.keys())
+  /** The commands and the paths of keys that have not been printed yet. */
+  readonly unseen = new Set<string>()
   readonly differences = new Set<string>()
   readonly commands: string[]
 
@@ -93,7 +92,7 @@ export class DocumentedKeys {
         ...Object.entries(value).map(([name, inner]) => {
           const key = keys.find((each) => each.name === name)
           if (key) return joined([{ ...none, seen: [key.path] }, this.#compare(inner, key.shape, `${prefix}${name}.`)])
-          return DEPRECATED.get(name)! in value ? { ...none, seen: [name] } : differs(`${name} is undocumented`)
+          return differs(`${name} is undocumented`)
         }),
       ])
     const compared = this.#objectsOf(shape).map(compareWith)

@@ -102,14 +102,12 @@ export function DetailsView({ topic = '' }: Params): JSX.Element {
             </Card>
             <Card title="Settings">
               <dl class="facts">
-                {Object.entries(config)
-                  .filter(([name]) => name !== 'copies')
-                  .flatMap(([name, value]) => [
-                    <dt key={name}>{name}</dt>,
-                    <dd key={`${name} value`} class="mono">
-                      {typeof value === 'string' ? value : JSON.stringify(value)}
-                    </dd>,
-                  ])}
+                {Object.entries(config).flatMap(([name, value]) => [
+                  <dt key={name}>{name}</dt>,
+                  <dd key={`${name} value`} class="mono">
+                    {typeof value === 'string' ? value : JSON.stringify(value)}
+                  </dd>,
+                ])}
               </dl>
             </Card>
           </>

@@ -107,8 +107,8 @@ async function listingOf(
     const value = await showDecoded(decoder, record, showStored(record, topic.config.codec, lengthMax), lengthMax)
     const { id, dueAt, partition, key, cron, timeZone, everyMs, missed, lastAt, isPaused } = record
     return {
-      ...{ topic: topic.name, id, dueAt, dueMs: dueAt, partition, ...(isPaused && { isPaused }) },
-      ...{ schedule: scheduleText(record), cron, timeZone, everyMs, missed, lastAt, lastMs: lastAt },
+      ...{ topic: topic.name, id, dueAt, partition, ...(isPaused && { isPaused }) },
+      ...{ schedule: scheduleText(record), cron, timeZone, everyMs, missed, lastAt },
       ...{ key: key && showBytes(key), value },
     }
   }

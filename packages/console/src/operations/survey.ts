@@ -11,7 +11,7 @@ import type {
   InFlightRecord,
   StoreStats,
   Topic,
-  TopicConfig,
+  TopicInfo,
   Walrus,
 } from '@walrus-log/actors'
 import { IN_FLIGHT_LIMIT_MAX, type MemberIdentity, REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
@@ -29,7 +29,7 @@ export interface Overview {
   store?: StoreStats | undefined
 }
 
-export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 'codec'> {
+export interface TopicSummary extends Pick<TopicInfo, 'name' | 'partitions' | 'codec'> {
   kind: 'topic' | 'entities' | 'dead letters' | 'queue'
   records?: number
   /** The size of the topic's segments after any compression, counting one replica. Omitted until it has been measured. */
@@ -83,7 +83,7 @@ export interface Backlog {
 }
 
 interface Entry {
-  config: TopicConfig
+  config: TopicInfo
   summary: TopicSummary
   topic?: Topic<unknown>
   /** Set for an entity type whose inbox the caller can see. */
@@ -177,10 +177,10 @@ export class Survey {
     if (performance.now() - this.#listedMs < LISTING_MS) return
     const all = await this.#walrus.topics()
     const configs = all.filter((config) => !isOwnPart(config))
-    const entryOf = (config: TopicConfig): Entry => {
-      const { name, partitions, codec, createdMs, owner } = config
+    const entryOf = (config: TopicInfo): Entry => {
+      const { name, partitions, codec, createdAt, owner } = config
       const known = this.#entries.get(name)
-      if (known?.config.createdMs === createdMs) return Object.assign(known, { config })
+      if (known?.config.createdAt === createdAt) return Object.assign(known, { config })
       const kind = owner === 'events' ? 'entities' : owner === 'queue' ? 'queue' : 'topic'
       const summary: TopicSummary = { name, partitions, codec, kind }
       return { config, summary, counts: new Map(), forbidden: new Set(), countAfterMs: 0 }

@@ -1,7 +1,8 @@
-// Operations on topics. Only the commands may call those that change a topic.
+// Operations on topics. Only the commands may call those that change a topic. A command may be of another release than the application, so
+// those return a config with the keys that files and all other messages use.
 
-import type { AlterOptions, TopicConfig, TopicOptions, Walrus } from '@walrus-log/actors'
-import { checkName, isWalrusError, nameConflict, WalrusError } from '@walrus-log/core'
+import type { AlterOptions, TopicInfo, TopicOptions, Walrus } from '@walrus-log/actors'
+import { checkName, isWalrusError, nameConflict, storedConfigOf, WalrusError } from '@walrus-log/core'
 import type { IngestOptions } from '@walrus-log/ingest'
 import * as z from '../schema.js'
 import { existingTopic, flag, operation, optionalWhole, text, time, whole } from './operation.js'
@@ -24,8 +25,11 @@ export const TOPIC_OPERATIONS = {
       checkName('topic', name)
       const known = (await walrus.topics()).find((config) => config.name === name)
       if (known === undefined)
-        return { config: (await walrus.topic(name, changedSettings(input.settings))).config, created: true }
-      if (input.ifNotExists) return { config: known, created: false }
+        return {
+          config: storedConfigOf((await walrus.topic(name, changedSettings(input.settings))).config),
+          created: true,
+        }
+      if (input.ifNotExists) return { config: storedConfigOf(known), created: false }
       const message = `topic ${name} exists already; change it with 'walrus topic alter ${name}' and the new settings, or pass --if-not-exists`
       throw new WalrusError('TOPIC_MISMATCH', message, { field: 'topic' })
     },
@@ -34,7 +38,7 @@ export const TOPIC_OPERATIONS = {
   alterTopic: operation(CHANGE, { topic: text, settings: settings<SettingChanges>() }, async ({ walrus }, input) => {
     const topic = await existingTopic(walrus, input.topic)
     const before = topic.config
-    return { before, config: await topic.alter(changedSettings(input.settings, before)) }
+    return { before, config: storedConfigOf(await topic.alter(changedSettings(input.settings, before))) }
   }),
   deleteTopic: operation(CHANGE, { topic: text }, async ({ walrus }, { topic: name }) => {
     const names = (await walrus.topics().catch(() => [])).map((topic) => topic.name)
@@ -82,9 +86,14 @@ type Limits = Record<string, number | null | undefined>
 export type SettingChanges = Omit<AlterOptions, 'retention' | 'localRetention'> & {
   retention?: Limits | undefined
   localRetention?: Limits | undefined
+  /** The command of 0.9.0 sends this instead of `replicas`. */
+  copies?: number | undefined
 }
 
-function changedSettings({ retention, localRetention, ...others }: SettingChanges, known?: TopicConfig): AlterOptions {
+function changedSettings(
+  { retention, localRetention, copies, ...others }: SettingChanges,
+  known?: TopicInfo,
+): AlterOptions {
   const merged = (before: object | undefined, changes: Limits | undefined): Record<string, number> | undefined =>
     changes &&
     (Object.fromEntries(Object.entries({ ...before, ...changes }).filter(([, limit]) => limit != null)) as Record<
@@ -92,6 +101,7 @@ function changedSettings({ retention, localRetention, ...others }: SettingChange
       number
     >)
   return {
+    replicas: copies,
     ...others,
     retention: merged(known?.retention, retention),
     localRetention: merged(known?.localRetention, localRetention),
@@ -109,7 +119,7 @@ async function recordsOf(walrus: Walrus, name: string): Promise<number | null> {
 }
 
 export function requireTrimPartition(
-  { name, partitions }: TopicConfig,
+  { name, partitions }: Pick<TopicInfo, 'name' | 'partitions'>,
   { before, partition }: { before: unknown; partition?: number | undefined },
 ): void {
   if (typeof before !== 'number' || partition !== undefined || partitions === 1) return

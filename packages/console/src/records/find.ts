@@ -1,6 +1,6 @@
 // Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity or a job.
 
-import type { PendingReminder, StoredEntity, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
+import type { PendingReminder, StoredEntity, Topic, TopicInfo, Walrus } from '@walrus-log/actors'
 import { checkOptions, REDRIVE_GROUP, shown, WalrusError } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
@@ -36,12 +36,6 @@ export type FindOptions = {
 export type Sighting = {
   /** The time, in milliseconds since 1970. */
   at: number
-  /**
-   * The same as `at`.
-   *
-   * @deprecated Use `at`.
-   */
-  timeMs: number
   /** The topic in which it was found. */
   topic: string
 } & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting | JobSighting)
@@ -173,7 +167,7 @@ const findOptions = z.strictObject({
 const EVENTS_MAX = 100
 
 /** Whether this is one of an entity type's three auxiliary topics, which are not shown separately. */
-export const isOwnPart = ({ owner }: TopicConfig): boolean =>
+export const isOwnPart = ({ owner }: TopicInfo): boolean =>
   owner === 'states' || owner === 'answers' || owner === 'inbox'
 
 export function findKey(walrus: Walrus, key: string, options: FindOptions = {}): Promise<FoundKey> {
@@ -262,7 +256,7 @@ async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly
     const { partition, offset, timestamp: at, redriven, deadLetter } = record
     if (deadLetter !== undefined) {
       const { count } = await topic.deadLetters({ key, partition, offset, limit: 0 })
-      sightings.push({ at, timeMs: at, topic: topic.name, kind: 'dead letter', record, isPending: count > 0 })
+      sightings.push({ at, topic: topic.name, kind: 'dead letter', record, isPending: count > 0 })
       continue
     }
     const waitingFor = groups
@@ -271,7 +265,6 @@ async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly
       .map(({ group }) => group)
     sightings.push({
       at,
-      timeMs: at,
       topic: topic.name,
       kind: topic.config.owner === 'events' ? 'event' : 'record',
       record,
@@ -292,8 +285,7 @@ async function addEntity(
   if (stored === undefined) return
   const entity = showEntity(topic, stored, lengthMax)
   found.entities.push(entity)
-  for (const reminder of entity.reminders)
-    found.timeline.push({ at: reminder.at, timeMs: reminder.at, topic, kind: 'reminder', reminder })
+  for (const reminder of entity.reminders) found.timeline.push({ at: reminder.at, topic, kind: 'reminder', reminder })
 }
 
 async function addJob(
@@ -306,7 +298,7 @@ async function addJob(
   const stored = await queue.stored(found.key, { signal })
   if (stored === undefined) return
   const job = await showJob(queue, stored, decode, lengthMax)
-  found.timeline.push({ at: job.addedAt, timeMs: job.addedAt, topic, kind: 'job', job })
+  found.timeline.push({ at: job.addedAt, topic, kind: 'job', job })
 }
 
 async function addScheduled(
@@ -324,7 +316,6 @@ async function addScheduled(
     const { id, dueAt: at, isPaused } = record
     found.timeline.push({
       at,
-      timeMs: at,
       topic: topic.name,
       kind: 'scheduled',
       id,

@@ -32,7 +32,10 @@ import { checkFileSystem, checkPath } from './check-arguments.js'
 
 /** One item of a file's contents. Ends are exclusive. */
 export type DumpItem =
-  | ({ type: 'segment'; compression?: Compression; blocks?: number; storedBytes?: number } & SegmentHeader)
+  | ({ type: 'segment'; createdAt: number; compression?: Compression; blocks?: number; storedBytes?: number } & Omit<
+      SegmentHeader,
+      'createdMs'
+    >)
   | {
       type: 'batch'
       position: number
@@ -79,8 +82,10 @@ export function* dumpSegment(fs: FileSystem, name: string): Generator<DumpItem, 
   const file = openSegmentFile(fs, name, 'read')
   try {
     const header = readSegmentHeader(file, name)
-    if (header !== undefined) yield { type: 'segment', ...header, ...compressionOf(file) }
-    else yield damage({ positionFrom: 0, positionTo: SEGMENT_HEADER_BYTES, offsetFrom: 0, offsetTo: 0 }, 'bad-header')
+    if (header !== undefined) {
+      const { createdMs: createdAt, ...others } = header
+      yield { type: 'segment', ...others, createdAt, ...compressionOf(file) }
+    } else yield damage({ positionFrom: 0, positionTo: SEGMENT_HEADER_BYTES, offsetFrom: 0, offsetTo: 0 }, 'bad-header')
     const start = scanStartOf(fs, name, file, header)
     yield* dumpBatches(file, start)
   } finally {

@@ -52,7 +52,7 @@ export async function notesInCluster(walrus: Walrus, topic: string): Promise<Not
   await producer.ready()
   // Notes from an earlier topic with the same name are ignored.
   const createdMs = async (): Promise<number | undefined> =>
-    (await walrus.topics()).find(({ name }) => name === topic)?.createdMs
+    (await walrus.topics()).find(({ name }) => name === topic)?.createdAt
   return {
     async read() {
       const [key, wanted] = [Buffer.from(topic), await createdMs()]

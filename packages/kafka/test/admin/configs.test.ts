@@ -55,7 +55,7 @@ test.each<[string, Values, object]>([
 ])('a topic reports and applies the settings it was created with: %s', async (_, values, expected) => {
   const name = await created(values)
   expect((await rig.describe(name)).set).toEqual(values)
-  const { kafka: _kafka, createdMs: _createdMs, ...config } = await rig.configOf(name)
+  const { kafka: _kafka, createdAt: _createdAt, ...config } = await rig.configOf(name)
   const usual = { partitions: 1, codec: 'bytes', durability: 'disk', segmentBytes: 2 ** 29, segmentEntries: 1e6 }
   expect(config).toEqual({ name, ...usual, ...expected })
 })

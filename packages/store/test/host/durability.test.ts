@@ -134,7 +134,7 @@ test('after a takeover, the new host has all acknowledged data, and the fenced h
   const producer = await named(orders)
   await producer.appendBatch(['a', 'b'])
   const consumer = orders.consumer('billing', { checkpoint: 'manual' })
-  await consumer.read({ max: 1 })
+  await consumer.read({ limit: 1 })
   expect(await (await first.spawn(counter, { name: 'counter' })).ask.add()).toBe(1)
   const entities = { topic: 'counters', partitions: 1 }
   expect(await (await first.entities(counter, entities)).get('a').ask.add()).toBe(1)
@@ -234,13 +234,13 @@ test('a reader of the bucket lists the pending scheduled records, with their ids
   const seen = await (await open(store.url, { store, readOnly: true })).topic<string>('mails')
   expect(await seen.scheduled()).toEqual({ count: 0, records: [] })
   const schedule = async (value: string) => {
-    const { id, dueMs } = await mails.schedule(value, { afterMs: everyMs })
-    return { id, dueMs }
+    const { id, dueAt } = await mails.schedule(value, { afterMs: everyMs })
+    return { id, dueAt }
   }
   const first = await schedule('first')
   expect((await seen.scheduled()).records).toMatchObject([{ ...first, value: 'first' }])
   const second = await schedule('second')
-  await mails.unschedule(first.id)
+  await mails.cancelScheduled(first.id)
   expect([(await seen.stats()).scheduled, (await seen.scheduled()).records]).toMatchObject([1, [second]])
   const cold = await inBucket(store, async (reader) => (await reader.topic('mails')).scheduled())
   expect(cold.records).toMatchObject([{ ...second, value: 'second' }])

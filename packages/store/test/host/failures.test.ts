@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { memoryServer } from '../support/memory-server.js'
 
 const STORED = { codec: 'utf8', durability: 'store' } as const
-const PATIENT = { timeout: 60_000 }
+const PATIENT = { timeoutMs: 60_000 }
 
 async function open(directory: string, options: OpenOptions) {
   const events: WalrusEvent[] = []

@@ -5,7 +5,7 @@ import { memoryServer } from '../support/memory-server.js'
 
 const SECOND_MS = 1000
 const EACH_SECOND = { cron: '* * * * * *', timeZone: 'Europe/Berlin', missed: 'each' } as const
-const PATIENTLY = { timeout: 120_000 }
+const PATIENTLY = { timeoutMs: 120_000 }
 
 const ticker = defineJournaledActor<{ start(): void; tick(): void; ticks(): number[] }, number[], number>({
   initial: [],

@@ -66,7 +66,7 @@ test("an outage fails only the transactions with a 'store' target, and a stage o
       server.refuse = () => OUTAGE
       began.resolve()
     },
-    { max: 2 },
+    { recordsMax: 2 },
   )
   await began.promise
   const commit = (topic: typeof used, value: number) => codeOf(walrus.transaction((tx) => tx.append(topic, value)))
@@ -109,7 +109,7 @@ test('every commit to the bucket and every backup of a running stage is exact on
       backups.push(temporaryDirectory())
       await walrus.backup(backups.at(-1)!)
     },
-    { max: 2 },
+    { recordsMax: 2 },
   )
   await walrus.close()
   const copies = [
@@ -143,7 +143,7 @@ test('the next host applies a commit whose records are in sealed segments of the
       reached.resolve()
       await resumed.promise
     },
-    { max: 1 },
+    { recordsMax: 1 },
   )
   await reached.promise
   inject(directory, { topic: 'files', call: 'write', action: 'ENOSPC' })

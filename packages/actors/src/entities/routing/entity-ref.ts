@@ -3,15 +3,9 @@ import type { SubscribeOptions } from '../../subscription/subscription-options.j
 import type { AskOptions, Asks, Tells } from '../../system/kernel/ref.js'
 
 /** Options of `walrus.subscribe` for entities. */
-export type EntitySubscribeOptions = Omit<SubscribeOptions, 'recordsMax' | 'batch' | 'inFlightMax' | 'inFlight'> & {
+export type EntitySubscribeOptions = Omit<SubscribeOptions, 'recordsMax' | 'inFlightMax'> & {
   /** Limit on unanswered records. Each key has at most one in flight. Default: 1,000. */
   inFlightMax?: number | undefined
-  /**
-   * The same as `inFlightMax`.
-   *
-   * @deprecated Use `inFlightMax`.
-   */
-  inFlight?: number | undefined
   /**
    * The delays between a record's attempts, in milliseconds, as in `consumer.each`. Default: retries continue forever, and back off from 20
    * ms to 30 s.

@@ -51,9 +51,7 @@ const OPTIONS = [
   'group',
   'method',
   'inFlightMax',
-  'inFlight',
   'checkpoint',
-  'commitEvery',
   'from',
   'name',
   'signal',
@@ -198,7 +196,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_OVERHEAD_BYTES
     const sendOptions = { timeoutMs: Number.POSITIVE_INFINITY, signal, ownBytes }
     // Filled lazily, because the topic may gain partitions.
-    this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdMs}`
+    this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdAt}`
     this.#latestMs[partition] ??= 0
     // Cap the timestamp at the current time. Otherwise one record dated in the future could make all keys ignore new records.
     if (timestamp > this.#latestMs[partition]) this.#latestMs[partition] = Math.min(timestamp, Date.now())

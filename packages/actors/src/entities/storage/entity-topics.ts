@@ -48,11 +48,11 @@ export async function openEntityLog(
   walrus: Pick<ContextParts['walrus'], 'topic' | 'topics'>,
   settings: FilledEntitiesOptions,
 ): Promise<EntityLog> {
-  const { topic: name, durability, segmentBytes, compression, replicas, copies } = settings
+  const { topic: name, durability, segmentBytes, compression, replicas } = settings
   const known = (await walrus.topics()).find((config) => config.name === name)
   const partitions = settings.partitions ?? known?.partitions ?? PARTITIONS
   const open = (topic: string, owner: TopicOwner, options: TopicOptions): Promise<Topic<unknown>> =>
-    openOwnedTopic(walrus, topic, owner, { ...options, partitions, replicas, copies, codec: 'msgpack' })
+    openOwnedTopic(walrus, topic, owner, { ...options, partitions, replicas, codec: 'msgpack' })
   const events = await open(name, 'events', { durability, segmentBytes, compression })
   const small = {
     segmentBytes: Math.min(events.config.segmentBytes, SEGMENT_BYTES),
@@ -66,7 +66,7 @@ export async function openEntityLog(
   ])
   return {
     name,
-    id: `${name} ${events.config.createdMs}`,
+    id: `${name} ${events.config.createdAt}`,
     spansProcesses: events.parts.client.isForwarded,
     takeoverMs: events.parts.client.memory.words[HEADER_SHARED_TIMEOUT_MS_AT],
     partitions: Array.from({ length: partitions }, (_, partition) => ({
@@ -82,7 +82,11 @@ export async function openEntityLog(
   }
 }
 
-function relayOf({ name: topic, config: { createdMs }, parts: { client } }: Topic<unknown>): EntityRelay | undefined {
+function relayOf({
+  name: topic,
+  config: { createdAt: createdMs },
+  parts: { client },
+}: Topic<unknown>): EntityRelay | undefined {
   const port = RelayPort.of(client)
   if (port === undefined) return undefined
   return {

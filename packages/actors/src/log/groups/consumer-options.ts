@@ -63,18 +63,6 @@ export type ConsumeLimits = {
   limit?: number | undefined
   /** The maximum size of keys and values, in bytes. A single record may exceed it. Default: 1 MiB, or no bound if there is a `limit`. */
   bytesMax?: number | undefined
-  /**
-   * The same as `limit`.
-   *
-   * @deprecated Use `limit`.
-   */
-  max?: number | undefined
-  /**
-   * The same as `bytesMax`.
-   *
-   * @deprecated Use `bytesMax`.
-   */
-  maxBytes?: number | undefined
   /** Aborts the call, which rejects with the signal's reason and delivers no records. */
   signal?: AbortSignal | undefined
 }
@@ -83,8 +71,6 @@ const consumeLimits = z.later(() =>
   z.optionsOf<ConsumeLimits>()({
     limit: z.optional(z.whole(1)),
     bytesMax: z.optional(z.whole(0)),
-    max: z.optional(z.whole(1)),
-    maxBytes: z.optional(z.whole(0)),
     signal: z.optional(abortSignal()),
   }),
 )

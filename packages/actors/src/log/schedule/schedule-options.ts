@@ -55,12 +55,6 @@ export interface Scheduled {
   id: string
   /** When the record is due, in milliseconds since 1970. */
   dueAt: number
-  /**
-   * The same as `dueAt`.
-   *
-   * @deprecated Use `dueAt`.
-   */
-  dueMs?: number
   /** Set while a recurring record is paused. `dueAt` is then in the far future. */
   isPaused?: true
 }
@@ -93,8 +87,6 @@ export interface ListedSchedule<Value = unknown> {
 
 /** A scheduled record that has not been appended yet, or that recurs. Then `dueAt` is its next occurrence. */
 export interface PendingRecord<Value = unknown> extends Scheduled {
-  /** When the record is due, in milliseconds since 1970. */
-  dueAt: number
   /** The partition that was passed to `schedule`, or null if it is chosen when the record is due. */
   partition: number | null
   /** The key's bytes, or null if the record has no key. */
@@ -119,12 +111,6 @@ export interface PendingRecord<Value = unknown> extends Scheduled {
   missed?: 'one' | 'each'
   /** The nominal time of its last occurrence, in milliseconds since 1970, if it has had one. `runScheduled` does not change this. */
   lastAt?: number
-  /**
-   * The same as `lastAt`.
-   *
-   * @deprecated Use `lastAt`.
-   */
-  lastMs?: number
 }
 
 const listOptions = z.later(() =>

@@ -11,11 +11,7 @@ import type { StoreEvent } from '../common/events.js'
 import type { StoreStats } from '../stats/stats.js'
 import type { StoreOptions } from './store-options.js'
 
-/**
- * The exports of the store's package.
- *
- * @released
- */
+/** The exports of the store's package. */
 export interface StoreModule {
   /** Throws `INVALID_ARGUMENT`. Called before any directory is created. */
   checkStoreOption(store: string | StoreOptions): void
@@ -25,11 +21,7 @@ export interface StoreModule {
   openStore(request: StoreRequest): Promise<OpenStore | undefined>
 }
 
-/**
- * The temporary directory of a log that was opened by its URL.
- *
- * @released
- */
+/** The temporary directory of a log that was opened by its URL. */
 export interface ScratchDirectory {
   /** Used as the log's directory. */
   root: string
@@ -37,11 +29,7 @@ export interface ScratchDirectory {
   remove(): Promise<void>
 }
 
-/**
- * The argument of `StoreModule.openStore`.
- *
- * @released
- */
+/** The argument of `StoreModule.openStore`. */
 export interface StoreRequest {
   /** The `store` option, not yet validated. Undefined if it was omitted but the directory has a `STORE_NOTE`. */
   store: string | StoreOptions | undefined
@@ -65,21 +53,13 @@ export interface StoreRequest {
   onEvent: (event: StoreEvent) => void
 }
 
-/**
- * How the new owner of a shared log continues its mirror. It needs no working store, and never takes the log from another host.
- *
- * @released
- */
+/** How the new owner of a shared log continues its mirror. It needs no working store, and never takes the log from another host. */
 export interface Resumption {
   /** The other processes have had their turn, so even a store that refuses this process does not keep the files closed. */
   isLastResort: boolean
 }
 
-/**
- * An open log's store, in the host's thread. It keeps the process alive only while a call is in progress.
- *
- * @released
- */
+/** An open log's store, in the host's thread. It keeps the process alive only while a call is in progress. */
 export interface OpenStore {
   /** The store's URL, without credentials. */
   readonly url: string
@@ -116,7 +96,6 @@ export interface OpenStore {
   close(timeoutMs: number, isHandover?: boolean): Promise<void>
 }
 
-/** @released */
 export interface StoreHealth {
   /** Changes whenever an upload advances. */
   readonly progress: number
@@ -128,11 +107,7 @@ export interface StoreHealth {
   readonly areRewritesPaused: boolean
 }
 
-/**
- * Pass it to the store thread, with `port` in the transfer list. There, the default export of `module` is an `OpenLink`.
- *
- * @released
- */
+/** Pass it to the store thread, with `port` in the transfer list. There, the default export of `module` is an `OpenLink`. */
 export interface LinkPlace {
   /** A module's URL. */
   module: string
@@ -142,18 +117,10 @@ export interface LinkPlace {
   buffers: unknown
 }
 
-/**
- * Connects a store thread to its log.
- *
- * @released
- */
+/** Connects a store thread to its log. */
 export type OpenLink = (place: LinkPlace) => LogLink
 
-/**
- * The store thread's view of a writable log.
- *
- * @released
- */
+/** The store thread's view of a writable log. */
 export interface LogLink {
   /** How far an open partition may be uploaded. Nothing before this point is ever truncated, and everything acknowledged is before it. */
   localPoint(slot: number, into?: Point): Point
@@ -183,8 +150,6 @@ interface StoredPoint {
 
 /**
  * A change to the files other than an append, a roll or a seal. It is posted after the change, and before the call that made it resolves.
- *
- * @released
  */
 export type LogNotice = TopicOpened | TopicClosed | TopicChanged | PartitionChanged
 

@@ -29,12 +29,6 @@ export interface End {
 interface MailboxOptions {
   /** Limit on the bytes of waiting messages from each sending thread. Default: 262,144. */
   bytesMax?: number | undefined
-  /**
-   * The same as `bytesMax`.
-   *
-   * @deprecated Use `bytesMax`.
-   */
-  bytes?: number | undefined
 }
 
 /** Options of `spawn`. */
@@ -104,7 +98,7 @@ export interface ActorDefinition<P, Args> {
   /**
    * The function that was passed to `defineActor`.
    *
-   * @released
+   * @internal
    */
   readonly setUp: (context: never) => Partial<Hooks> & Handlers<P>
   /** Whether async handlers may overlap. If not, one message is handled at a time. */

@@ -1,4 +1,4 @@
-import { optionOrAlias, WalrusError } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import {
   type FilledSupervision,
   fillSupervision,
@@ -49,23 +49,15 @@ export function fillOptions(options: SpawnOptions<unknown>, defaults: FilledOpti
   if (loop !== undefined) checkChoice('spawn', 'loop', loop, LOOPS)
   if (placement !== undefined) checkChoice('spawn', 'placement', placement, PLACEMENTS)
   if (bulkhead !== undefined) checkBulkhead(bulkhead, placement)
-  if (mailbox !== undefined) checkNames('spawn', mailbox, ['bytesMax', 'bytes'], 'mailbox.')
+  if (mailbox !== undefined) checkNames('spawn', mailbox, ['bytesMax'], 'mailbox.')
   if (mailbox?.bytesMax !== undefined) checkCount('spawn', 'mailbox.bytesMax', mailbox.bytesMax)
-  if (mailbox?.bytes !== undefined) checkCount('spawn', 'mailbox.bytes', mailbox.bytes)
-  const mailboxBytes =
-    mailbox &&
-    optionOrAlias(
-      { 'mailbox.bytesMax': mailbox.bytesMax, 'mailbox.bytes': mailbox.bytes },
-      'mailbox.bytesMax',
-      'mailbox.bytes',
-    )
   if (stashMax !== undefined) checkCount('spawn', 'stashMax', stashMax, 0)
   if (supervision !== undefined) checkSupervision(supervision)
   return Object.freeze({
     loop: loop ?? defaults.loop,
     placement: placement ?? (bulkhead === undefined ? defaults.placement : 'shared'),
     bulkhead,
-    mailboxBytes: mailboxBytes ?? defaults.mailboxBytes,
+    mailboxBytes: mailbox?.bytesMax ?? defaults.mailboxBytes,
     stashMax: stashMax ?? defaults.stashMax,
     supervision: fillSupervision(supervision),
   })

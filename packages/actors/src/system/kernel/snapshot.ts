@@ -44,12 +44,6 @@ export interface KernelSnapshot {
   asksInFlight: number
   /** Messages that were not handled. */
   undelivered: UndeliveredCounts
-  /**
-   * The same as `undelivered`.
-   *
-   * @deprecated Use `undelivered`.
-   */
-  deadLetters: UndeliveredCounts
 }
 
 const STATES: Readonly<Record<number, ActorSnapshot['state']>> = {
@@ -75,7 +69,6 @@ export function snapshotOf(kernel: KernelParts, actorsMax = Number.POSITIVE_INFI
     }
   }
   for (const cell of kernel.cells) if (cell.parent === null) list(cell)
-  const undelivered = { total: kernel.deadLetters.total, byReason: { ...kernel.deadLetters.counts } }
   return {
     thread: kernel.thread,
     actors,
@@ -83,8 +76,7 @@ export function snapshotOf(kernel: KernelParts, actorsMax = Number.POSITIVE_INFI
     handled: kernel.handled,
     busyMs: kernel.busyMs,
     asksInFlight: kernel.asks.count,
-    undelivered,
-    deadLetters: undelivered,
+    undelivered: { total: kernel.deadLetters.total, byReason: { ...kernel.deadLetters.counts } },
   }
 }
 

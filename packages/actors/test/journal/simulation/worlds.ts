@@ -152,7 +152,7 @@ export function ownJournals(random: Random): World {
       return {
         system,
         link,
-        ask: (key, _id, method, tag) => refs[keys.indexOf(key)].ask.with({ timeout: FOREVER })[method](tag),
+        ask: (key, _id, method, tag) => refs[keys.indexOf(key)].ask.with({ timeoutMs: FOREVER })[method](tag),
         tell: (key, method, tag) => void refs[keys.indexOf(key)].tell[method](tag),
         upset: () => 'nothing',
       }

@@ -32,7 +32,7 @@ export interface RemoteThreadOptions extends Pick<DataThreadUser, 'settle' | 're
   onFailed: (message: string) => void
 }
 
-const MAILBOX = { bytes: 16 * 1024 * 1024 }
+const MAILBOX = { bytesMax: 16 * 1024 * 1024 }
 const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY }
 /** How long the main thread's actors get to handle the last messages of a thread that has exited. */
 const DRAIN_MS = 50

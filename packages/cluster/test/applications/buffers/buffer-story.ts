@@ -200,7 +200,7 @@ export class BufferStory implements Applications {
       if (seat.isStopping) return
       const copying = inputs
         .consumer('main')
-        .transform(({ value }, tx) => tx.append(outputs, value), { max: AT_ONCE, retryMs: [] })
+        .transform(({ value }, tx) => tx.append(outputs, value), { recordsMax: AT_ONCE, retryMs: [] })
       const sinking = outputs.consumer('main').each(async ({ value: { id }, partition, offset }) => {
         const place = `${partition}/${offset}`
         if ((this.#places.get(id) ?? place) !== place) this.world.fail(new Error(`${id} was copied twice`))

@@ -84,7 +84,7 @@ test(
     expect(await consumer((walrus) => endOf(limit(walrus, 'empty')))).toMatchObject(FORBIDDEN)
     const refusals = await producer(async (walrus) => {
       const queue = await walrus.queue('empty')
-      const { name: topic, createdMs } = queue.topic.config
+      const { name: topic, createdAt: createdMs } = queue.topic.config
       const pause = { op: 'configure', topic, createdMs, settings: { isPaused: true }, isOpening: true } as const
       const paused = await endOf(queue.topic.parts.client.control.queue(pause))
       await queue.add('input')

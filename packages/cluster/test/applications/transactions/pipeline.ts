@@ -1,6 +1,6 @@
 import type { Topic, TransformOptions, Walrus } from '@walrus-log/actors'
 import type { TransactionRequest } from '@walrus-log/actors/internal/log/transaction/protocol.js'
-import { type PartitionKey, systemErrorCode, type TopicConfig } from '@walrus-log/core'
+import { type PartitionKey, systemErrorCode, type TopicInfo } from '@walrus-log/core'
 import { pause } from '#cluster/machine.js'
 import { below } from '../../../../core/test/support/random.js'
 import { isOutage } from '../../bank/bank.js'
@@ -64,7 +64,7 @@ export interface PipelineOptions {
   pauseMsMax: number
   /** The share of inputs on which the stage's handler fails. */
   failingShare: number
-  stage: Pick<TransformOptions, 'max' | 'parallel' | 'timeoutMs'>
+  stage: Pick<TransformOptions, 'recordsMax' | 'parallel' | 'timeoutMs'>
 }
 
 interface Worker extends Seat {
@@ -88,7 +88,7 @@ export class Pipeline implements Applications {
   /** While this is false, the clients send nothing. */
   isSending = true
   /** Whether a topic is checked. A backup keeps an earlier backup's copy of a deleted topic, which is not part of its cut. */
-  isChecked: (topic: TopicConfig) => boolean = () => true
+  isChecked: (topic: TopicInfo) => boolean = () => true
   readonly #setting: Setting
   readonly #wakes = new Set<() => void>()
   readonly #tapped = new WeakSet<object>()
@@ -206,7 +206,7 @@ export class Pipeline implements Applications {
   /** Appends one record to each of `topics` in one transaction. Resolves to the code of its error, if any. */
   async transact(process: SimulatedProcess, walrus: Walrus, topics: Topic<Value>[]): Promise<string | undefined> {
     const { random } = this.world
-    const targets = topics.map(({ config }) => ({ topic: config.name as TopicName, createdMs: config.createdMs }))
+    const targets = topics.map(({ config }) => ({ topic: config.name as TopicName, createdMs: config.createdAt }))
     const sent: Sent = { id: `t${this.sent.size}`, targets, outcome: 'unknown' }
     const { id } = sent
     this.sent.set(id, sent)

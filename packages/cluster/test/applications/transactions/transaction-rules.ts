@@ -67,7 +67,7 @@ export function readBooks(pipeline: Pipeline): Promise<Books> {
       return records
     }
     const records = (await Promise.all(configs.map(({ name }) => read(name as TopicName)))).flat()
-    const createdMs = Object.fromEntries(configs.map(({ name, createdMs }) => [name, createdMs]))
+    const createdMs = Object.fromEntries(configs.map(({ name, createdAt }) => [name, createdAt]))
     // This reads the cursors last, because calling the coordinator would start it.
     const groups = await connected.destination.groups('inputs')
     return { records, createdMs, cursors: groups.find(({ group }) => group === GROUP)?.cursors ?? [] }
@@ -165,7 +165,7 @@ async function* batchesOf(
 export function requireDenseSequences(pipeline: Pipeline): Promise<void> {
   return pipeline.inspect('the batches are read', async (walrus, process) => {
     const owners = new Map<string, Map<number, string>>()
-    for (const { name: topic, createdMs, partitions } of (await walrus.topics()).filter(pipeline.isChecked))
+    for (const { name: topic, createdAt: createdMs, partitions } of (await walrus.topics()).filter(pipeline.isChecked))
       for (let partition = 0; partition < partitions; partition++) {
         owners.set(`${topic}/${createdMs}/${partition}`, new Map())
         let next = 0

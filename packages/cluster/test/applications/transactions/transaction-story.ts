@@ -42,7 +42,7 @@ function chooseOptions(random: Random): PipelineOptions {
     pauseMsMax: oneOf(random, [2000, 8000]),
     failingShare: oneOf(random, [0, 0.1, 0.4]),
     stage: {
-      max: oneOf(random, [1, 3, 1000]),
+      recordsMax: oneOf(random, [1, 3, 1000]),
       parallel: oneOf(random, [1, 4]),
       timeoutMs: oneOf(random, [undefined, 1000]),
     },
@@ -87,7 +87,7 @@ export class TransactionStory {
       world.clock.startDateMs = this.world.clock.startDateMs
       await adoptBackup(world, disk)
       const adopted = this.#pipeline.successor(world, acknowledged)
-      adopted.isChecked = (topic) => topic.name !== 'scratch' || topic.createdMs === createdMs['scratch']
+      adopted.isChecked = (topic) => topic.name !== 'scratch' || topic.createdAt === createdMs['scratch']
       await requireExactBackup(adopted)
       this.#count('(backups adopted)')
     })

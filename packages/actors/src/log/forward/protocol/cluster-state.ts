@@ -6,9 +6,20 @@ export interface SentClusterState extends Omit<ClusterState, 'topics'> {
   topics: SentTopicState[]
 }
 
-interface SentTopicState extends Pick<ClusterTopicState, 'name' | 'copiesWanted'> {
-  /** Indexed by partition. */
-  partitions: Omit<ClusterPartitionState, 'leader' | 'replicas'>[]
+interface SentTopicState {
+  name: string
+  copiesWanted: number
+  partitions: (Omit<ClusterPartitionState, 'leader' | 'replicas'> & { holder: number; copies: readonly number[] })[]
+}
+
+/** Renames the keys of the wire format to those of the API. */
+export function clusterStateOf(sent: SentClusterState): ClusterState {
+  const topics = sent.topics.map(({ copiesWanted, partitions, ...topic }) => ({
+    ...topic,
+    replicasWanted: copiesWanted,
+    partitions: partitions.map(({ holder, copies, ...others }) => ({ ...others, leader: holder, replicas: copies })),
+  }))
+  return { ...sent, topics }
 }
 
 /** The state of a cluster, as seen by the node that responded. */
@@ -43,12 +54,6 @@ export interface ClusterTopicState {
   name: string
   /** How many replicas each partition should have. */
   replicasWanted: number
-  /**
-   * The same as `replicasWanted`.
-   *
-   * @deprecated Use `replicasWanted`.
-   */
-  copiesWanted: number
   /** Indexed by partition. */
   partitions: ClusterPartitionState[]
 }
@@ -59,20 +64,8 @@ export interface ClusterPartitionState {
   partition: number
   /** The node id of the partition's leader. */
   leader: number
-  /**
-   * The same as `leader`.
-   *
-   * @deprecated Use `leader`.
-   */
-  holder: number
   /** The ids of the nodes that have a replica. */
   replicas: readonly number[]
-  /**
-   * The same as `replicas`.
-   *
-   * @deprecated Use `replicas`.
-   */
-  copies: readonly number[]
   /** The nodes whose replicas have not caught up. */
   behind: readonly number[]
   /** One past the last committed offset. Null if the leader does not respond. */

@@ -26,11 +26,7 @@ import type { SentClusterState } from './cluster-state.js'
 import type { RelayReply, RelayRequest } from './relay.js'
 import type { SharedCalls } from './sharing.js'
 
-/**
- * A partition of a remote log. A later topic with the same name has a different `createdMs`.
- *
- * @released
- */
+/** A partition of a remote log. A later topic with the same name has a different `createdMs`. */
 export interface DistantPartition {
   /** The topic's name. */
   topic: string
@@ -40,11 +36,7 @@ export interface DistantPartition {
   partition: number
 }
 
-/**
- * The range of offsets in a partition.
- *
- * @released
- */
+/** The range of offsets in a partition. */
 export interface PartitionEnds {
   /** First offset that exists. */
   first: number
@@ -63,8 +55,6 @@ export interface PartitionEnds {
 /**
  * A shared log calls this before each attempt to send a change. If it returns a promise, nothing is sent: the attempt fails with that
  * promise, or is repeated once it has resolved.
- *
- * @released
  */
 export type BeforeSend = () => Promise<unknown> | undefined
 
@@ -74,11 +64,7 @@ export interface FollowReply extends PartitionEnds {
   batches?: Region | undefined
 }
 
-/**
- * The identity of a newly opened idempotent producer, and where its predecessor stopped.
- *
- * @released
- */
+/** The identity of a newly opened idempotent producer, and where its predecessor stopped. */
 export interface NamedProducer {
   /** The id that is stamped on its batches. */
   id: number
@@ -88,11 +74,7 @@ export interface NamedProducer {
   lastSequences: number[]
 }
 
-/**
- * A topic's settings, and the offset ranges of its partitions.
- *
- * @released
- */
+/** A topic's settings, and the offset ranges of its partitions. */
 export interface OpenedTopic {
   /** The topic's settings. */
   config: TopicConfig
@@ -100,11 +82,7 @@ export interface OpenedTopic {
   ends: PartitionEnds[]
 }
 
-/**
- * A closed batch to be appended.
- *
- * @released
- */
+/** A closed batch to be appended. */
 export interface ProducedBatch {
   /** The batch's bytes. Its stamp is still all zeros. */
   batch: Uint8Array
@@ -120,11 +98,7 @@ export interface ProducedBatch {
   beforeSend?: BeforeSend | undefined
 }
 
-/**
- * A consumer's complete state, so that even a coordinator that has never seen the consumer can serve it.
- *
- * @released
- */
+/** A consumer's complete state, so that even a coordinator that has never seen the consumer can serve it. */
 export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   /** A random id. */
   id: number
@@ -150,11 +124,7 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   isLeaving?: boolean | undefined
 }
 
-/**
- * The coordinator's response to a member's heartbeat.
- *
- * @released
- */
+/** The coordinator's response to a member's heartbeat. */
 export interface Attendance {
   /** The member's current assignment. */
   shares: Share[]
@@ -169,8 +139,6 @@ export interface Attendance {
 /**
  * The backend of a remote log. The module named by `OpenOptions.destination` creates one in the forwarding thread, and again whenever that
  * thread is restarted.
- *
- * @released
  */
 export interface Destination {
   /** Calls and batches fail after this long without progress. */
@@ -296,9 +264,5 @@ export interface ClusterCalls {
   resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer>
 }
 
-/**
- * The default export of a destination's module.
- *
- * @released
- */
+/** The default export of a destination's module. */
 export type MakeDestination = (data: unknown) => Destination

@@ -101,18 +101,6 @@ export interface DeadLetterError {
   firstAt: number
   /** The time of the last failure, in milliseconds since 1970. */
   lastAt: number
-  /**
-   * The same as `firstAt`.
-   *
-   * @deprecated Use `firstAt`.
-   */
-  firstMs: number
-  /**
-   * The same as `lastAt`.
-   *
-   * @deprecated Use `lastAt`.
-   */
-  lastMs: number
 }
 
 /** The result of `topic.redrive`. */

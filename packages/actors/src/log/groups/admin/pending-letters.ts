@@ -154,7 +154,7 @@ const mostFrequentFirst = (one: { count: number }, other: { count: number }): nu
 /** Counts letters by group and by error. A pattern is counted from its first letter on or not at all, so every count is exact. */
 class LetterCounts {
   readonly #groups = new Map<string, GroupCount & { patterns: number }>()
-  readonly #errors = new Map<string, Omit<DeadLetterError, 'firstMs' | 'lastMs'>>()
+  readonly #errors = new Map<string, DeadLetterError>()
 
   add({ topic, group, error }: DeadLetter, timeMs: number): void {
     const groupKey = JSON.stringify([topic, group])
@@ -172,10 +172,7 @@ class LetterCounts {
   }
 
   get errors(): DeadLetterError[] {
-    return [...this.#errors.values()]
-      .sort(mostFrequentFirst)
-      .slice(0, ERRORS_MAX)
-      .map((error) => ({ ...error, firstMs: error.firstAt, lastMs: error.lastAt }))
+    return [...this.#errors.values()].sort(mostFrequentFirst).slice(0, ERRORS_MAX)
   }
 
   get groups(): GroupCount[] {

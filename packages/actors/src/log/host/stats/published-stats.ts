@@ -27,12 +27,6 @@ export interface PublishedStats {
   node: string
   /** The time of publication, in milliseconds since 1970. Unchanged statistics are not republished. */
   at: number
-  /**
-   * The same as `at`.
-   *
-   * @deprecated Use `at`.
-   */
-  timeMs: number
   /** The segment writer threads of the writing process. */
   writers: PublishedWriter[]
   /** Set if the log has an object store. */
@@ -40,7 +34,7 @@ export interface PublishedStats {
 }
 
 /** The content of the file. */
-type StoredStats = Omit<PublishedStats, 'at'>
+type StoredStats = Omit<PublishedStats, 'at'> & { timeMs: number }
 
 type Counted = Pick<PublishedStats, 'writers' | 'store'>
 
@@ -106,9 +100,11 @@ export class StatsPublisher {
 /** Returns the latest published statistics, or undefined if the log is not open for writing or was opened less than a second ago. */
 export async function readPublishedStats(directory: string): Promise<PublishedStats | undefined> {
   try {
-    const stats = JSON.parse(await files.readFile(path.join(directory, STATS_FILE), 'utf8')) as StoredStats
+    const { timeMs, ...stats } = JSON.parse(
+      await files.readFile(path.join(directory, STATS_FILE), 'utf8'),
+    ) as StoredStats
     // Check that the process is alive, because a killed process leaves its file behind.
-    return isAlive(directory, stats.pid) ? { ...stats, at: stats.timeMs } : undefined
+    return isAlive(directory, stats.pid) ? { ...stats, at: timeMs } : undefined
   } catch {
     return undefined
   }
