@@ -69,35 +69,38 @@ export function threadUsageSince(processId: number): () => ThreadUsage[] {
     }))
 }
 
-/** What each thread of the process has used so far, by its id. */
-export function readThreadUsage(processId: number): Map<string, ThreadUsage> {
-  const usage = new Map<string, ThreadUsage>()
+/** Parses one file of each thread in /proc, and returns the results by the threads' ids. */
+function readThreads<Value>(processId: number, file: string, parse: (text: string) => Value): Map<string, Value> {
+  const values = new Map<string, Value>()
   for (const thread of readdirSync(`/proc/${processId}/task`)) {
     try {
-      const text = readFileSync(`/proc/${processId}/task/${thread}/schedstat`, 'utf8')
-      const [nanoseconds, , switches] = text.split(' ').map(Number)
-      usage.set(thread, { nanoseconds, switches })
+      values.set(thread, parse(readFileSync(`/proc/${processId}/task/${thread}/${file}`, 'utf8')))
     } catch {
       // The thread has exited since it was listed.
     }
   }
-  return usage
+  return values
+}
+
+/** The name of each thread of the process, by its id. Linux only. */
+export const readThreadNames = (processId: number): Map<string, string> =>
+  readThreads(processId, 'comm', (text) => text.trimEnd())
+
+/** What each thread of the process has used so far, by its id. */
+export function readThreadUsage(processId: number): Map<string, ThreadUsage> {
+  return readThreads(processId, 'schedstat', (text) => {
+    const [nanoseconds, , switches] = text.split(' ').map(Number)
+    return { nanoseconds, switches }
+  })
 }
 
 /** The user time of each thread of the process so far, in µs, by its id. It advances in steps of 10 ms. Linux only. */
 export function readThreadUserTimes(processId: number): Map<string, number> {
-  const times = new Map<string, number>()
-  for (const thread of readdirSync(`/proc/${processId}/task`)) {
-    try {
-      const text = readFileSync(`/proc/${processId}/task/${thread}/stat`, 'utf8')
-      // The name, in parentheses, may contain spaces.
-      const fields = text.slice(text.lastIndexOf(') ') + 2).split(' ')
-      times.set(thread, (1e6 * Number(fields[USER_TICKS_FIELD])) / TICKS_PER_SECOND)
-    } catch {
-      // The thread has exited since it was listed.
-    }
-  }
-  return times
+  return readThreads(processId, 'stat', (text) => {
+    // The name, in parentheses, may contain spaces.
+    const fields = text.slice(text.lastIndexOf(') ') + 2).split(' ')
+    return (1e6 * Number(fields[USER_TICKS_FIELD])) / TICKS_PER_SECOND
+  })
 }
 
 export function formatDisturbance({ others, stolen }: Disturbance): string {

@@ -81,7 +81,7 @@ const steps = {
     await operateFor(windowMs)
     await load.settle?.(operations)
     const ms = performance.now() - startMs
-    return { ms, operations: operations - operationsBefore, times: await stop() }
+    return { ms, operations: operations - operationsBefore, times: stop() }
   },
   async check() {
     await load.check?.(operations)

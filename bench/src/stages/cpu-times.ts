@@ -1,10 +1,9 @@
-import { readThreadUsage, readThreadUserTimes } from '../machine.js'
-import { threadNames } from './thread-names.js'
+import { readThreadNames, readThreadUsage, readThreadUserTimes } from '../machine.js'
 
-/** Patterns for the names of threads. `actors` are a stage's threads or a subscribed actor's, and entities run on shared threads. */
+/** Patterns for the names of threads, which Linux cuts to 15 bytes. `actors` are a stage's threads or a subscribed actor's, and entities run on shared threads. */
 const ROLES = {
-  actors: /walrus-actor-(?!shared)/,
-  entities: /walrus-actor-shared/,
+  actors: /walrus-actor-(?!sh)/,
+  entities: /walrus-actor-sh/,
   writers: /walrus-writer/,
   syncs: /walrus-sync/,
 }
@@ -16,15 +15,15 @@ const ROLES = {
 export type CpuTimes = Record<'main' | keyof typeof ROLES | 'writersUser' | 'others' | 'all', number>
 
 /** Returns a function that reports the CPU time since this call. Linux only. */
-export function watchCpuTimes(): () => Promise<CpuTimes> {
+export function watchCpuTimes(): () => CpuTimes {
   const userBefore = readThreadUserTimes(process.pid)
   const threadsBefore = readThreadUsage(process.pid)
   const processBefore = process.cpuUsage()
-  return async () => {
+  return () => {
     const { user, system } = process.cpuUsage(processBefore)
     const threads = readThreadUsage(process.pid)
     const userAfter = readThreadUserTimes(process.pid)
-    const names = await threadNames()
+    const names = readThreadNames(process.pid)
     const microsecondsOf = (id: string): number =>
       ((threads.get(id)?.nanoseconds ?? 0) - (threadsBefore.get(id)?.nanoseconds ?? 0)) / 1000
     const userMicrosecondsOf = (id: string): number => (userAfter.get(id) ?? 0) - (userBefore.get(id) ?? 0)
