@@ -39,7 +39,7 @@ export interface Contender {
 }
 
 const WRITES = ['1', '16', '100', 'pipelined'] as const
-const ETCD_VERSION = '3.7.4'
+const ETCD_VERSION = '3.7.5'
 
 const at = (port: number): string => `127.0.0.1:${port}`
 const beside = (file: string): string => fileURLToPath(new URL(file, import.meta.url))

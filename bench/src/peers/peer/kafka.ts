@@ -7,7 +7,7 @@ import { freePort } from '../run/child.js'
 import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability, Workload } from '../workload.js'
 
-export const VERSION = '4.1.0'
+export const VERSION = '4.4.0'
 /** The broker's default heap in Kafka's start scripts. */
 export const HEAP = ['-Xms1g', '-Xmx1g']
 export const JVM = [

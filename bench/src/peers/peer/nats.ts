@@ -1,6 +1,6 @@
 import type { SetUpTools } from '../set-up/tools.js'
 
-export const VERSION = '2.15.2'
+export const VERSION = '2.15.4'
 
 /** Builds `bin/nats-server` for the comparison of clusters, and returns its folder. */
 export function prepareNats(tools: SetUpTools): Promise<string> {

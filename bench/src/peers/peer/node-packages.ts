@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { InstalledPeer, Peer } from '../peer.js'
-import { SetUpError, type SetUpTools } from '../set-up/tools.js'
+import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability } from '../workload.js'
 import { nodeDriver } from './node-driver.js'
 
@@ -49,8 +49,6 @@ let installing: Promise<string> | undefined
 
 export function installNodePackages(tools: SetUpTools): Promise<string> {
   installing ??= tools.prepared('npm', async (folder) => {
-    const major = Number(process.versions.node.split('.')[0])
-    if (major < 20) throw new SetUpError(`Node ${process.version} is too old for the peer packages`)
     await tools.run('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder })
   })
   return installing
