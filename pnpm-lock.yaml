@@ -18,9 +18,6 @@ importers:
       '@aws-sdk/credential-provider-node':
         specifier: '>=3.500.0'
         version: 3.973.7
-      '@bokuweb/zstd-wasm':
-        specifier: 0.0.27
-        version: 0.0.27
       '@node-rs/crc32':
         specifier: ^1.10.8
         version: 1.10.8
@@ -48,9 +45,6 @@ importers:
       csv-parse:
         specifier: ^7.0.3
         version: 7.0.3
-      file-type:
-        specifier: ^22.4.0
-        version: 22.4.0(supports-color@8.1.1)
       fs-native-extensions:
         specifier: 1.6.0
         version: 1.6.0
@@ -63,9 +57,6 @@ importers:
       lz4-wasm-nodejs:
         specifier: ^0.9.2
         version: 0.9.2
-      picocolors:
-        specifier: ^1.1.1
-        version: 1.1.1
       piscina:
         specifier: 5.4.0
         version: 5.4.0
@@ -355,9 +346,6 @@ importers:
       commander:
         specifier: ^15.1.0
         version: 15.1.0
-      picocolors:
-        specifier: ^1.1.1
-        version: 1.1.1
     devDependencies:
       '@types/cli-progress':
         specifier: 3.11.6
@@ -411,9 +399,6 @@ importers:
 
   packages/core:
     dependencies:
-      '@bokuweb/zstd-wasm':
-        specifier: 0.0.27
-        version: 0.0.27
       fs-native-extensions:
         specifier: 1.6.0
         version: 1.6.0
@@ -447,9 +432,6 @@ importers:
       csv-parse:
         specifier: ^7.0.3
         version: 7.0.3
-      file-type:
-        specifier: ^22.4.0
-        version: 22.4.0(supports-color@8.1.1)
     devDependencies:
       walrus-log:
         specifier: workspace:*
@@ -662,9 +644,6 @@ packages:
     engines: {node: '>=14.21.3'}
     cpu: [x64]
     os: [win32]
-
-  '@bokuweb/zstd-wasm@0.0.27':
-    resolution: {integrity: sha512-GDm2uOTK3ESjnYmSeLQifJnBsRCWajKLvN32D2ZcQaaCIJI/Hse9s74f7APXjHit95S10UImsRGkTsbwHmrtmg==}
 
   '@borewit/text-codec@0.2.3':
     resolution: {integrity: sha512-49CycTz1aAZmvFcwkeFyhud1HUmRIB5Tabf7ALV+VA4Iu85MTfz2cUwzPagMFAdVBvrWdkCxG67I30tUwwpKsw==}
@@ -2079,10 +2058,6 @@ packages:
     resolution: {integrity: sha512-PrPedgnnWl5bWz3JHgar0QSzRvzeyFh7dZ9JpYOgcPZu4KALS9zw4MMa6qXRYyjeBsAlpaWB2boLuG991+0HIQ==}
     engines: {node: '>=22'}
 
-  file-type@22.4.0:
-    resolution: {integrity: sha512-4oLhG4uOjHQWnJIR5bIXVws8K123Cxh2+wynhWsUIwUhEbIepfMHKS0huZfJvFplD9Ur0AHVxSzE38dspus9Gg==}
-    engines: {node: '>=22'}
-
   finalhandler@2.1.1:
     resolution: {integrity: sha512-S8KoZgRZN+a5rNwqTxlZZePjT/4cnm0ROV70LedRHZ0p8u9fRID0hJUZQpkKLzro8LfmC8sx23bY6tVNxv8pQA==}
     engines: {node: '>= 18.0.0'}
@@ -3125,8 +3100,6 @@ snapshots:
 
   '@biomejs/cli-win32-x64@2.6.13':
     optional: true
-
-  '@bokuweb/zstd-wasm@0.0.27': {}
 
   '@borewit/text-codec@0.2.3': {}
 
@@ -4271,15 +4244,6 @@ snapshots:
   fflate@0.8.4: {}
 
   file-type@22.3.0(supports-color@8.1.1):
-    dependencies:
-      '@tokenizer/inflate': 0.6.1(supports-color@8.1.1)
-      strtok3: 10.10.1
-      token-types: 6.2.1
-      uint8array-extras: 1.6.0
-    transitivePeerDependencies:
-      - supports-color
-
-  file-type@22.4.0(supports-color@8.1.1):
     dependencies:
       '@tokenizer/inflate': 0.6.1(supports-color@8.1.1)
       strtok3: 10.10.1
