@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type ScheduleOptions, type Topic, type Walrus, withTestKit } from '#actors/index.js'
 import { checkCalendar, nextInCalendar, runAt } from '#actors/runtime/calendar.js'
 
@@ -81,6 +81,13 @@ async function runsOf(topic: Topic<unknown>): Promise<string[]> {
 }
 
 const NOW = { now: new Date('2027-03-26T12:00Z') }
+test('without Temporal, a time zone is refused with that reason, and UTC still works', () => {
+  vi.stubGlobal('Temporal', undefined)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  expect(() => checkCalendar('@daily', 'Europe/Berlin', 0)).toThrow('needs Temporal')
+  expect(checkCalendar('@daily', 'UTC', 0)).toBe(DAY_MS)
+})
+
 const NIGHTLY = { id: 'nightly', cron: '30 2 * * *', timeZone: 'Europe/Berlin' }
 const topicOf = ({ walrus }: { walrus: Walrus }) => walrus.topic<unknown>('jobs', { codec: 'json' })
 
