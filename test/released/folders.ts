@@ -8,3 +8,7 @@ export const FOLDERS: Record<string, string> = Object.fromEntries(
 /** The versions that have stored data, from `first` on. */
 export const releasesFrom = (first: string): string[] =>
   Object.keys(FOLDERS).filter((version) => isAtLeast(version, first))
+
+/** The full tier starts nodes and restores buckets only for the first and the last of these releases. The deep tier has the others. */
+export const isOutermost = (release: string, releases: string[]): boolean =>
+  release === releases[0] || release === releases.at(-1)

@@ -7,7 +7,7 @@ import { Cluster, Walrus } from 'walrus-log'
 import { NodeProcesses } from '../../packages/cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { contentOf } from './content.js'
-import { FOLDERS, releasesFrom } from './folders.js'
+import { FOLDERS, isOutermost, releasesFrom } from './folders.js'
 
 // `programs.tar.gz` contains the data that an application of the release wrote on one host (`host`) and on three nodes (`nodes`).
 // `programs.json` lists the content of its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt.
@@ -24,9 +24,15 @@ const openers = {
   },
 }
 
-const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((target) => [release, target] as const))
+for (const release of RELEASES)
+  for (const target of ['host', 'cluster'] as const) {
+    const options = { tags: target === 'host' || isOutermost(release, RELEASES) ? [] : 'deep' }
+    test(`an application resumes from the data that release ${release} wrote on a ${target}`, options, () =>
+      resume(release, target),
+    )
+  }
 
-test.each(cases)('an application resumes from the data that release %s wrote on a %s', async (release, target) => {
+async function resume(release: string, target: 'host' | 'cluster'): Promise<void> {
   const folder = fileURLToPath(new URL(FOLDERS[release], import.meta.url))
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', path.join(folder, 'programs.tar.gz'), '-C', directory])
@@ -48,4 +54,4 @@ test.each(cases)('an application resumes from the data that release %s wrote on 
   expect(await Promise.all(CUSTOMERS.map((key) => ask(key).balance()))).toEqual(CUSTOMERS.map((_, n) => 4 * (n + 1)))
   expect(await ask('once', 'payment-1').pay(500)).toBe(500)
   expect(await ask('once').pay(1)).toBe(501)
-})
+}

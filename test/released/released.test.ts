@@ -10,7 +10,7 @@ import { TextConnection } from '../../packages/cluster/test/support/text-connect
 import { walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { contentOf, type TopicContent } from './content.js'
 import { faceOf } from './face.js'
-import { FOLDERS } from './folders.js'
+import { FOLDERS, isOutermost, releasesFrom } from './folders.js'
 
 // Each folder here belongs to a release: `data.tar.gz` is a data directory that it wrote, and `content.json` describes its content. For a
 // release with clustering, `nodes.tar.gz` contains three node directories, and `nodes.json` describes their content. Never change these
@@ -57,7 +57,7 @@ it('every export, method and flag of the last release still exists', async () =>
   expect(names.filter((name) => !face.has(name))).toEqual([])
 })
 
-describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
+describe.each(Object.entries(FOLDERS))('release %s', (version, release) => {
   const content: Record<string, TopicContent> = readRelease(release, 'content.json').topics
 
   function unpack(archive = 'data.tar.gz'): string {
@@ -152,6 +152,7 @@ describe.each(Object.entries(FOLDERS))('release %s', (_version, release) => {
 
   it.runIf(fs.existsSync(path.join(FOLDER, release, 'nodes.tar.gz')))(
     'three nodes start on new ports with all entries and the shared cursor, and accept new entries',
+    { tags: isOutermost(version, releasesFrom('0.2.0')) ? [] : 'deep' },
     async () => {
       const { topics, given }: NodesContent = readRelease(release, 'nodes.json')
       const nodes = new NodeProcesses()

@@ -13,7 +13,7 @@ import { temporaryDirectory } from '../../packages/cluster/test/support/temporar
 import { walrus as runWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
 import { isAtLeast } from '../../scripts/release/releases.mjs'
-import { FOLDERS, releasesFrom } from './folders.js'
+import { FOLDERS, isOutermost, releasesFrom } from './folders.js'
 import { expectQueues, type StoredQueues } from './stored-queues.js'
 
 // `services.tar.gz` contains the data that a service of the release left in three places: on a killed host (`host`), on three killed nodes
@@ -164,6 +164,7 @@ async function expectService(walrus: Walrus, release: string, saved: Saved): Pro
 }
 
 describe.each(releasesFrom('0.4.0'))('a service whose data was written by release %s', (release) => {
+  const options = { tags: isOutermost(release, releasesFrom('0.4.0')) ? [] : 'deep' }
   function unpack() {
     const directory = temporaryDirectory()
     execFileSync('tar', [
@@ -190,7 +191,7 @@ describe.each(releasesFrom('0.4.0'))('a service whose data was written by releas
     expect(offsets).toMatchObject([{ partitions: [{ offset: '7' }] }])
   })
 
-  test('resumes in a secured cluster that was killed, and keeps its tokens and rights', async () => {
+  test('resumes in a secured cluster that was killed, and keeps its tokens and rights', options, async () => {
     const { inside, readJson } = unpack()
     const { tokens, ...saved } = readJson('nodes.json')
     const nodes = new NodeProcesses()
@@ -215,7 +216,7 @@ describe.each(releasesFrom('0.4.0'))('a service whose data was written by releas
     await expect(connect(tokens.revoked)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   })
 
-  test('resumes on a new host that restores its data from the bucket', async () => {
+  test('resumes on a new host that restores its data from the bucket', options, async () => {
     const { inside, readJson } = unpack()
     const { options: store } = await testStore()
     const bucket = openStore(storeSettings(store, {}))

@@ -31,7 +31,7 @@ function commandsOn(dir: string) {
 
 const locked = (why: RegExp) => ({ code: 1, stdout: '', stderr: expect.stringMatching(`^LOCKED: .*${why.source}`) })
 
-test('the commands find and repair a missing invoice while the application runs', async () => {
+test('the commands find and repair a missing invoice while the application runs', { tags: 'deep' }, async () => {
   const { walrus: log, dir } = await openLog()
   const { billing, pending, invoiced, reminded, released, settled } = await startIncident(log)
   await using _console = await listenConsole(log)
@@ -267,7 +267,9 @@ test('a LOCKED error explains why the application cannot run the command', async
   expect(await json('group pause t g')).toMatchObject({ isPaused: true })
 })
 
-test('a command reaches an application that has opened its log by a URL, and does not take the log over', async () => {
+test('a command reaches an application that has opened its log by a URL, and does not take the log over', {
+  tags: 'deep',
+}, async () => {
   const { env } = await new Bucket().listen(onTestFinished)
   const url = 's3://bucket/shop'
   const program = `import { listenConsole, Walrus } from ${JSON.stringify(new URL('../../../dist/index.js', import.meta.url))}

@@ -367,7 +367,7 @@ describe('failure isolation between entities', () => {
   })
 })
 
-describe('opening an entity type', { tags: 'deep' }, () => {
+describe('opening an entity type', () => {
   test('rebuilds the states from the events if the states topic was deleted', async () => {
     const { definition } = tallyOf()
     const walrus = shared()
