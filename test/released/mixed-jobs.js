@@ -16,9 +16,8 @@ const TENANTS = ['a', 'b', 'c']
  *
  * @param {import('walrus-log').Walrus} walrus
  * @param {string} name
- * @param {boolean} hasRevisions whether both builds have `save`, `replace`, `remove` and hooks, which came with 0.8.0
  */
-export async function startMixedJobs(walrus, name, hasRevisions) {
+export async function startMixedJobs(walrus, name) {
   /** @type {import('walrus-log').JobQueue<Input, Output>} */
   const work = await walrus.queue('work', { concurrencyPerTenant: 1 })
   const hanging = await walrus.queue('hanging')
@@ -29,7 +28,7 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
   const workers = [
     work.work(
       async ({ kind, value }, { tenant, attempt, signal, progress, postpone, save, saved }) => {
-        if (kind === 'flaky' && attempt === 1 && hasRevisions) await save(value)
+        if (kind === 'flaky' && attempt === 1) await save(value)
         if (kind === 'flaky' && attempt === 1) throw new Error('flaky')
         if (kind === 'postponed' && Date.now() < Number(value)) return postpone(DELAY_MS)
         progress(value)
@@ -38,7 +37,7 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
       },
       { parallel: 2 },
     ),
-    hanging.work(() => new Promise(() => {}), { timeoutMs: DELAY_MS, ...(hasRevisions && { onFailed }) }),
+    hanging.work(() => new Promise(() => {}), { timeoutMs: DELAY_MS, onFailed }),
   ]
 
   /** @param {string} id @param {Input} input @param {import('walrus-log').JobOptions} [options] */
@@ -54,7 +53,7 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
     await add(id, input, options)
     const { value, tenant, attempt, saved, startedAt, worker } = await work.result(id)
     assert.deepEqual([value, tenant, attempt], [input.value, options.tenant, input.kind === 'flaky' ? 2 : 1], id)
-    if (input.kind === 'flaky' && hasRevisions) assert.equal(saved, input.value, id)
+    if (input.kind === 'flaky') assert.equal(saved, input.value, id)
     assert(startedAt >= earliestAt, `${id} has started ${earliestAt - startedAt} ms early`)
     return worker
   }
@@ -72,7 +71,7 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
     await hanging.add(null, { id, retryMs: [0] })
     await assert.rejects(hanging.result(id), { code: 'JOB_FAILED', message: /HANDLER_TIMEOUT/ })
     assert.equal((await hanging.get(id))?.attempts, 2, id)
-    while (hasRevisions && (await reported.get(id)) === undefined) await pause(5)
+    while ((await reported.get(id)) === undefined) await pause(5)
   }
 
   /** @param {string} id */
@@ -123,7 +122,8 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
         cancel(`${value} endless`, 'running'),
         timeOut(value),
         clear(),
-        ...(hasRevisions ? [replace(`${value} replaced`), remove(`${name} removed`)] : []),
+        replace(`${value} replaced`),
+        remove(`${name} removed`),
       ])
       return names
     },
@@ -136,14 +136,13 @@ export async function startMixedJobs(walrus, name, hasRevisions) {
  *
  * @param {import('walrus-log').Walrus} walrus
  * @param {number} rounds of all applications together
- * @param {boolean} hasRevisions as given to `startMixedJobs`
  */
-export async function expectMixedJobs(walrus, rounds, hasRevisions) {
+export async function expectMixedJobs(walrus, rounds) {
   const none = { waiting: 0, delayed: 0, running: 0, done: 0, failed: 0, cancelled: 0, isPaused: false }
   const [work, hanging, reported] = await Promise.all(
     ['work', 'hanging', 'reported'].map(async (name) => (await walrus.queue(name)).counts()),
   )
-  assert.deepEqual(work, { ...none, done: (TENANTS.length + (hasRevisions ? 4 : 3)) * rounds, cancelled: 2 * rounds })
+  assert.deepEqual(work, { ...none, done: (TENANTS.length + 4) * rounds, cancelled: 2 * rounds })
   assert.deepEqual(hanging, { ...none, failed: rounds })
-  assert.deepEqual(reported, { ...none, waiting: hasRevisions ? rounds : 0 })
+  assert.deepEqual(reported, { ...none, waiting: rounds })
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import { startMixedJobs } from './mixed-jobs.js'
 
-const [entry, directory, name, hasRevisions] = process.argv.slice(2)
+const [entry, directory, name] = process.argv.slice(2)
 /** @type {typeof import('walrus-log')} */
 const { Walrus, defineJournaledActor } = await import(entry)
 const KEYS = 8
@@ -43,7 +43,7 @@ const consuming = Promise.all([
   consumers[1].each(({ value }) => new Promise((resolve) => process.send?.({ mail: value }, resolve))),
 ])
 
-const jobs = await startMixedJobs(walrus, name, hasRevisions === 'true')
+const jobs = await startMixedJobs(walrus, name)
 
 let isFinished = false
 process.on('message', async (step) => {

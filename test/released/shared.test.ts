@@ -7,11 +7,8 @@ import { kill, startSharer } from '../../packages/cluster/test/shared/sharers.js
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
 import { waiting } from '../../packages/core/test/support/waiting.js'
-import { readJson } from '../../scripts/prepare.mjs'
-import { isAtLeast } from '../../scripts/release/releases.mjs'
 import { writeQueues } from '../release-data/queues.js'
 import { openShared } from '../support/bundled.js'
-import { builtRelease } from './built-release.js'
 import { expectMixedJobs } from './mixed-jobs.js'
 import { expectQueues } from './stored-queues.js'
 
@@ -20,11 +17,6 @@ import { expectQueues } from './stored-queues.js'
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 /** How many rounds of work a process does between two steps of a deploy. */
 const ROUNDS_BETWEEN = 10
-/** The protocol still has fallbacks for the queues and entities of 0.7.0, which only that release's processes reach. */
-const PARTNERS = [
-  { release: 'the last release', root: EARLIER, hasRevisions: true },
-  { release: '0.7.0', root: builtRelease('0.7.0'), hasRevisions: false },
-]
 
 const APPEND = `
   const [entry, directory] = process.argv.slice(1)
@@ -66,14 +58,8 @@ test.runIf(EARLIER !== undefined)(
 )
 
 /** Starts `shared-service.js`, which works until `finish`. */
-async function startService(
-  entry: string,
-  directory: string,
-  name: string,
-  mailed: Set<string>,
-  hasRevisions: boolean,
-) {
-  const words = [entry, directory, name, String(hasRevisions)]
+async function startService(entry: string, directory: string, name: string, mailed: Set<string>) {
+  const words = [entry, directory, name]
   const child = fork(new URL('./shared-service.js', import.meta.url), words, { execArgv: [] })
   onTestFinished(() => kill(child))
   const exited = once(child, 'exit')
@@ -111,78 +97,75 @@ async function startService(
   return service
 }
 
-for (const { release, root, hasRevisions } of PARTNERS) {
-  test.runIf(root !== undefined)(
-    `processes of ${release} and of this build share a log through deploys and rollbacks, with either as the owner`,
-    async () => {
-      const directory = temporaryDirectory()
-      const entries = { earlier: pathToFileURL(`${root}/dist/index.js`).href, present: 'walrus-log' }
-      const mailed = new Set<string>()
-      const written: string[] = []
-      let jobRounds = 0
-      let owner = await startService(entries.earlier, directory, 'earlier-first', mailed, hasRevisions)
-      for (const how of ['close', 'kill'] as const) {
-        for (const build of ['present', 'earlier'] as const) {
-          const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed, hasRevisions)
-          await owner.progress()
-          await owner.until(`has a job run by ${next.name}`, () => owner.state.workers.includes(next.name))
-          await next.until(`has a job run by ${owner.name}`, () => next.state.workers.includes(owner.name))
-          expect(next.state.isOwner).toBe(false)
-          written.push(...(await owner.finish(how)))
-          jobRounds += owner.state.jobRounds
-          await next.until('becomes the owner', () => next.state.isOwner)
-          await next.progress()
-          owner = next
-        }
+test.runIf(EARLIER !== undefined)(
+  'processes of the last release and of this build share a log through deploys and rollbacks, with either as the owner',
+  async () => {
+    const directory = temporaryDirectory()
+    const entries = { earlier: pathToFileURL(`${EARLIER}/dist/index.js`).href, present: 'walrus-log' }
+    const mailed = new Set<string>()
+    const written: string[] = []
+    let jobRounds = 0
+    let owner = await startService(entries.earlier, directory, 'earlier-first', mailed)
+    for (const how of ['close', 'kill'] as const) {
+      for (const build of ['present', 'earlier'] as const) {
+        const next = await startService(entries[build], directory, `${build}-after-${how}`, mailed)
+        await owner.progress()
+        await owner.until(`has a job run by ${next.name}`, () => owner.state.workers.includes(next.name))
+        await next.until(`has a job run by ${owner.name}`, () => next.state.workers.includes(owner.name))
+        expect(next.state.isOwner).toBe(false)
+        written.push(...(await owner.finish(how)))
+        jobRounds += owner.state.jobRounds
+        await next.until('becomes the owner', () => next.state.isOwner)
+        await next.progress()
+        owner = next
       }
-      const walrus = await openShared(directory)
-      written.push(...(await owner.finish('close')))
-      await expectMixedJobs(walrus, jobRounds + owner.state.jobRounds, hasRevisions)
+    }
+    const walrus = await openShared(directory)
+    written.push(...(await owner.finish('close')))
+    await expectMixedJobs(walrus, jobRounds + owner.state.jobRounds)
 
-      const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
-      await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
-      await orders.consumer('mail', { follow: false }).each(({ value }) => void mailed.add(value!))
-      written.sort()
-      expect([...mailed].sort()).toEqual(written)
-      for (const name of ['orders', 'invoices', 'debits', 'credits', 'due'])
-        await expect
-          .poll(async () => (await valuesOf(await walrus.topic(name))).sort(), { message: name })
-          .toEqual(written)
-    },
-  )
+    const [orders, invoices] = await Promise.all([walrus.topic<string>('orders'), walrus.topic<string>('invoices')])
+    await orders.consumer('billing', { follow: false }).transform(({ value }, tx) => tx.append(invoices, value!))
+    await orders.consumer('mail', { follow: false }).each(({ value }) => void mailed.add(value!))
+    written.sort()
+    expect([...mailed].sort()).toEqual(written)
+    for (const name of ['orders', 'invoices', 'debits', 'credits', 'due'])
+      await expect
+        .poll(async () => (await valuesOf(await walrus.topic(name))).sort(), { message: name })
+        .toEqual(written)
+  },
+)
 
-  test.runIf(root !== undefined)(
-    `a shard of ${release} continues the entities of this build after a kill`,
-    async () => {
-      const directory = temporaryDirectory()
-      const present = await startService('walrus-log', directory, 'present', new Set(), hasRevisions)
-      const { length: rounds } = await present.finish('kill')
+test.runIf(EARLIER !== undefined)(
+  'a shard of the last release continues the entities of this build after a kill',
+  async () => {
+    const directory = temporaryDirectory()
+    const present = await startService('walrus-log', directory, 'present', new Set())
+    const { length: rounds } = await present.finish('kill')
 
-      const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${root}/dist/index.js`).href)
-      await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-      const counter = earlier.defineJournaledActor<{ add(): number }, number, number, undefined>({
-        initial: 0,
-        apply: (count, added) => count + added,
-        commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count) }),
-      })
-      const counters = await walrus.entities(counter, { topic: 'counters' })
-      const counts = await Promise.all(numbers(0, 8).map((key) => counters.get(`present ${key}`).ask.add()))
-      expect(counts.reduce((sum, count) => sum + count)).toBe(2 * rounds + counts.length)
-    },
-  )
+    const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
+    await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+    const counter = earlier.defineJournaledActor<{ add(): number }, number, number, undefined>({
+      initial: 0,
+      apply: (count, added) => count + added,
+      commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count) }),
+    })
+    const counters = await walrus.entities(counter, { topic: 'counters' })
+    const counts = await Promise.all(numbers(0, 8).map((key) => counters.get(`present ${key}`).ask.add()))
+    expect(counts.reduce((sum, count) => sum + count)).toBe(2 * rounds + counts.length)
+  },
+)
 
-  test.runIf(root !== undefined)(
-    `${release} continues queues with a job in every state and a checkpoint, which this build has written`,
-    async () => {
-      const directory = temporaryDirectory()
-      const present = await openShared(directory)
-      const hasCountsAndPlaces = isAtLeast(readJson(`${root}/package.json`).version, '0.9.0')
-      const stored = await writeQueues(present, { isRunning: false, hasRevisions, hasCountsAndPlaces })
-      await present.close()
+test.runIf(EARLIER !== undefined)(
+  'the last release continues queues with a job in every state and a checkpoint, which this build has written',
+  async () => {
+    const directory = temporaryDirectory()
+    const present = await openShared(directory)
+    const stored = await writeQueues(present, { isRunning: false, hasRevisions: true, hasCountsAndPlaces: true })
+    await present.close()
 
-      const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${root}/dist/index.js`).href)
-      await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
-      await expectQueues(walrus, stored)
-    },
-  )
-}
+    const earlier: typeof import('walrus-log') = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
+    await using walrus = await earlier.Walrus.open(directory, { shared: true, writerThreadsMax: 1 })
+    await expectQueues(walrus, stored)
+  },
+)

@@ -13,8 +13,6 @@ import { reservePort } from '../../packages/cluster/test/support/ports.js'
 import { TextConnection } from '../../packages/cluster/test/support/text-connection.js'
 import { commandFile, walrus as runWalrus, startWalrus } from '../../packages/command/test/support/walrus-command.js'
 import { testStore } from '../../packages/store/test/support/s3-server.js'
-import { readJson } from '../../scripts/prepare.mjs'
-import { isAtLeast } from '../../scripts/release/releases.mjs'
 import { expectMixedJobs, startMixedJobs } from './mixed-jobs.js'
 import { Steps } from './steps.js'
 
@@ -103,7 +101,7 @@ async function startProgram({ defineJournaledActor }: Build, walrus: Walrus, nam
   const count = async (): Promise<void> => {
     for (let turn = 0; !isOver; turn++, await sleep(PAUSE_MS)) {
       const { ask } = counters.get(`${name} ${turn % COUNTERS}`)
-      expect(await ask.with({ id: `${turn}`, timeout: 120_000 }).add()).toBe(1 + Math.floor(turn / COUNTERS))
+      expect(await ask.with({ id: `${turn}`, timeoutMs: 120_000 }).add()).toBe(1 + Math.floor(turn / COUNTERS))
     }
   }
   const consumed = new Set<number>()
@@ -192,14 +190,14 @@ async function startTimers({ defineJournaledActor }: Build, walrus: Walrus, name
   const sorted = (values: number[]): number[] => values.toSorted((left, right) => left - right)
   const fallenDue = async () => [
     sorted(await readAll(topic)),
-    sorted(await step(`ask the alarm ${name}`, ask.with({ timeout: 120_000 }).rung())),
+    sorted(await step(`ask the alarm ${name}`, ask.with({ timeoutMs: 120_000 }).rung())),
   ]
   let count = 0
   let isOver = false
   const schedule = async (): Promise<void> => {
     for (; !isOver; count++, await sleep(DELAY_MS / 2)) {
       await topic.schedule(count, { afterMs: DELAY_MS })
-      await ask.with({ id: `${count}`, timeout: 120_000 }).set(count)
+      await ask.with({ id: `${count}`, timeoutMs: 120_000 }).set(count)
     }
   }
   const running = schedule()
@@ -212,7 +210,7 @@ async function startTimers({ defineJournaledActor }: Build, walrus: Walrus, name
     name: `the ${name} timers`,
     async more() {
       await Promise.race([running, untilDue(count + 1)])
-      expect(await step('unschedule', topic.unschedule(pending.id)), name).toBe(true)
+      expect(await step('cancelScheduled', topic.cancelScheduled(pending.id)), name).toBe(true)
       pending = await step('schedule', topic.schedule(-1, { afterMs: DAY_MS }))
     },
     async end() {
@@ -316,7 +314,7 @@ async function startJobs(walrus: Walrus, name: string): Promise<Workload> {
       expect(await declare(), name).toMatchObject({ status: 'kept' })
     },
     async end() {
-      expect(await step('unschedule', topic.unschedule('tick')), name).toBe(true)
+      expect(await step('cancelScheduled', topic.cancelScheduled('tick')), name).toBe(true)
       const times: number[] = []
       for await (const batch of topic.read())
         for (const { headers } of batch) times.push(Number(headers!['walrus-due']))
@@ -328,11 +326,10 @@ async function startJobs(walrus: Walrus, name: string): Promise<Workload> {
 
 /** Applications of both builds that share queues. Each must have its jobs run by the other's worker too. */
 async function startQueues(clients: Record<string, Walrus>): Promise<Workload> {
-  const hasRevisions = isAtLeast(readJson(path.join(EARLIER!, 'package.json')).version, '0.8.0')
   let isOver = false
   const applications = await Promise.all(
     Object.entries(clients).map(async ([name, walrus]) => {
-      return { name, jobs: await startMixedJobs(walrus, name, hasRevisions), rounds: 0, workers: new Set<string>() }
+      return { name, jobs: await startMixedJobs(walrus, name), rounds: 0, workers: new Set<string>() }
     }),
   )
   const running = Promise.all(
@@ -357,7 +354,7 @@ async function startQueues(clients: Record<string, Walrus>): Promise<Workload> {
       await step('finish the last rounds', running)
       const total = applications.reduce((sum, { rounds }) => sum + rounds, 0)
       for (const walrus of Object.values(clients)) {
-        await step('count the jobs', expectMixedJobs(walrus, total, hasRevisions))
+        await step('count the jobs', expectMixedJobs(walrus, total))
         await step('close the client', walrus.close())
       }
     },

@@ -28,7 +28,7 @@ function appendWithRelease(dir: string, recovery = 'strict'): string {
 
 const filled = (dir: string) => new WalFixture(new BlockingFileSystem(), path.join(dir, 'default')).fill()
 
-test.runIf(EARLIER !== undefined).each(['strict', 'tail', 'skip'])(
+test.runIf(EARLIER !== undefined).each(['strict', 'truncate', 'skip'])(
   'the last release replays the write-ahead log after a crash of this build, in the recovery mode %s',
   async (recovery) => {
     const dir = temporaryDirectory()

@@ -2,7 +2,7 @@
 
 import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { findKey, listenConsole, Walrus, WalrusError } from 'walrus-log'
+import { findKey, listenConsole, Walrus } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, clipped, row, sharedBrowser, shows, violations, visit } from './support/browser.js'
 import { call } from './support/http.js'
@@ -536,12 +536,6 @@ describe.skipIf(!hasChromium)('the page', () => {
     await visit(page, 'queue?topic=reports&state=failed')
     await shows(page.getByRole('region', { name: 'By error' }), 'no <b>paper')
     expect(await page.getByRole('button', { name: 'Retry' }).count()).toBe(0)
-
-    failures.mockRejectedValue(new WalrusError('UNKNOWN_MESSAGE', 'unknown request'))
-    await page.goto('about:blank')
-    await open(`${(await openConsole(walrus)).url}#/queue?topic=reports&state=failed`)
-    await shows(page, /Jobs are not grouped.*no <b>paper/s)
-    await act(page, 'Retry', 'will run again', 'The job is waiting again.')
   })
 
   test('the views of a queue are accessible, and fit on a phone screen', { tags: 'deep' }, async () => {

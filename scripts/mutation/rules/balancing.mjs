@@ -73,11 +73,6 @@ export const BALANCING_RULES = [
     '«this.#stalled.has(key)» ||',
     'false',
   ]),
-  schedule('earlier version', 'no move is planned for a leader on an earlier version', [
-    'balancing/schedule',
-    '«leader?.canBalance === true»',
-    'true',
-  ]),
   leader(
     'appends continue under the old lease',
     'a lease stays open until the new replica has nearly caught up',

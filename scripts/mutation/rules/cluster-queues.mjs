@@ -8,6 +8,7 @@ const inSeeds = (name, ...places) => ({ ...rule(PREFIX + name, ...places), story
 const inStory = foundIn('applications/queues/stories', PREFIX)
 const inStorage = foundIn('applications/queues/storage', PREFIX)
 const inRights = foundIn('applications/queues/rights', PREFIX)
+const inCalls = foundIn('programs/queue-calls', PREFIX)
 
 const API = 'node/api/queues'
 const CALLS = 'client/queue-calls'
@@ -34,7 +35,7 @@ export const CLUSTER_QUEUE_RULES = [
     '«sender === id»',
     'false',
   ]),
-  inStory('many waits for results', 'waits for results leave room for other calls', [
+  inCalls('take turns', 'waits for results leave room for other calls', [
     CALLS,
     '«this.#results < RESULTS_MAX»',
     'true',

@@ -12,11 +12,6 @@ export const NODE_RULES = [
     '«isPrunable(key)»',
     'false',
   ]),
-  pruning('once no member runs an earlier release', 'nothing is pruned while a member runs an earlier release', [
-    'node/pruner',
-    '«canPruneSinceMs !== undefined»',
-    'true',
-  ]),
   pruning('discards its uncommitted tail', 'an outdated replica starts over', [
     'replication/truncation',
     '«epochLast > 0» &&',

@@ -109,11 +109,6 @@ export const ROUTE_RULES = [
     'write(frames); «this.#writes.gather()»',
     'undefined',
   ]),
-  inCalls('rolled back', 'routes: a client falls back to appendAll for an older node', [
-    'client/append-batching',
-    '«this.#withoutMany.add(connection)»',
-    'undefined',
-  ]),
   inCalls('slow replication', 'routes: receipts cover appendMany', [
     'net/client-connections',
     '«this.#appends?.set(id, waiting)»',

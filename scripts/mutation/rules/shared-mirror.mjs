@@ -26,9 +26,4 @@ export const SHARED_MIRROR_RULES = [
     '«requireMirroring(mirroring, options)»;',
     'undefined',
   ]),
-  mirror('an owner of version 1 without a store', 'stored() needs an owner with a store', [
-    'shared/host-mirror',
-    '«version < 2» && (await',
-    'false',
-  ]),
 ]

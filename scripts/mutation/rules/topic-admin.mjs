@@ -32,7 +32,7 @@ export const TOPIC_ADMIN_RULES = [
     '«count <= ends.length»',
     'true',
   ]),
-  inCluster('group member that runs', 'a member on an older client is assigned none', [
+  inCluster('group member that does not send', 'a member without a count of partitions is assigned none', [
     'groups/coordinator',
     '«partitions > member.partitions»',
     'false',

@@ -5,7 +5,7 @@
 //   3. The receiver probes its own pending asks, and answers with the tokens of all commands that the ask is waiting for.
 //   4. A waiting ask whose sender is among these can never be handled. It is removed from the mailbox and refused with `DEADLOCK`.
 //
-// A probe is an ordinary message that the entity's actor never sees. An earlier release refuses it, which is treated as "no cycle".
+// A probe is an ordinary message that the entity's actor never sees.
 
 import { WalrusError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'

@@ -119,24 +119,3 @@ test('one kill leaves all slots in use; after a second, a warning and the listin
       [expect.stringContaining('offset 0 of partition 0 of t (group "g") runs alone'), { code: 'WALRUS_SUSPECT' }],
     ])
   }))
-
-test('a record that runs alone is listed even if the coordinator refuses `isAlone`, as older nodes do', () =>
-  withTestKit(async (kit) => {
-    const topic = () => kit.walrus.topic<string>('t', { codec: 'utf8' })
-    await (await topic()).append('a')
-    for (let kills = 0; kills < 3; kills++) {
-      if (kills > 0) await kit.crash()
-      void (await topic()).consumer('g').each(() => new Promise(() => {}), { deadLetters: 'dead' })
-      await kit.settle()
-    }
-    const { control } = (await topic()).parts.client
-    const answerQuestion = control.answerQuestion.bind(control)
-    let refused = 0
-    control.answerQuestion = async (given) => {
-      if (typeof given.answer === 'string' || !given.answer.some(({ isAlone }) => isAlone)) return answerQuestion(given)
-      refused++
-      throw new Error('unknown field')
-    }
-    expect(await kit.until((await topic()).inFlight('g'))).toMatchObject([{ offset: 0, state: 'running' }])
-    expect(refused).toBe(1)
-  }))

@@ -123,8 +123,8 @@ test.each([
 ])('errors are grouped without their particulars: %s', (error, group) => expect(groupOf(error)).toBe(group))
 
 /** Also checks that the largest groups select exactly the errors that they have counted. */
-function grouped(errors: string[], hasVariants = true) {
-  const collected = new FailureGroups(hasVariants)
+function grouped(errors: string[]) {
+  const collected = new FailureGroups()
   for (const error of errors) collected.add({ group: groupOf(error), count: 1, firstMs: 0, lastMs: 0, error, id: null })
   const { groups, others } = collected.finish()
   for (const { group, variants, count } of groups.slice(0, 10)) {
@@ -171,7 +171,6 @@ test('a frequent word, a code, a status and a word of another length are causes 
     (word) => `Error: the upstream answered ${word}`,
   )
   expect(grouped(errors).map(([, count]) => count)).toEqual([101, 2, 1, 1, 1, 1, 1])
-  expect(grouped(errors, false)[0]).toEqual(['Error: the upstream answered …', 100])
 })
 
 test('neither a small group nor one with a count takes a variant', () => {

@@ -42,7 +42,6 @@ class Host {
   readonly staged: Uint8Array[] = []
   first = 0
   isStuck = false
-  hasOlderNode = false
   areTrimsFailing = false
   /** How many appends the stuck topic takes nevertheless. */
   appendsLeft = 0
@@ -97,7 +96,6 @@ class Host {
     const port: TransactionPort = {
       clock: this.clock,
       hasRemoteClients: false,
-      allowCopies: async () => !this.hasOlderNode,
       sooner: () => TRIM_BYTES,
       openStaging: async () => ({
         sequenceFirst: 0,
@@ -206,15 +204,11 @@ test('a transaction whose first value was copied behind its last keeps its plan 
   const sender = { name: 'sink', producerId: -1, epoch: -1 }
   Object.assign(sender, await done(kafka().init(sender, 60_000)))
   const other = { name: 'other', number: 0, dateMs: 0, source: null, cursors: [], awaitsRecords: true }
-  host.hasOlderNode = true
   host.isStuck = true
   await done(kafka().produce(sender, 0, batchesOf(STUCK, 1, ROUND_BYTES), true))
   await done(host.coordinator.commit({ ...other, batches: batchesOf(HEALTHY, 0, ROUND_BYTES + 2 * TRIM_BYTES) }))
   await done(kafka().produce(sender, 1, batchesOf(STUCK, 2), true))
   await done(kafka().end(sender, 'commit', null, false))
-  await host.clock.pass(60_000)
-  expect([host.first, host.staged.length], 'nothing is copied while 0.5.0 could read it').toEqual([0, 3])
-  host.hasOlderNode = false
   await host.clock.pass(60_000)
   expect([host.first, host.staged.length], 'only the first value was copied').toEqual([2, 4])
 

@@ -9,7 +9,6 @@ import {
   SCHEDULE_TOPIC_REQUEST,
   STAGING_TOPIC,
   STAGING_TOPIC_REQUEST,
-  systemErrorCode,
   type TopicConfig,
   type TopicRequest,
   WalrusError,
@@ -45,9 +44,7 @@ const RELEASE_MS = 250
  * backup would silently omit the hidden ones.
  */
 export async function requireBackupRights(cluster: BackupSource): Promise<void> {
-  await cluster
-    .askAny('starting a backup', (node) => node.holdWrites(0, 0))
-    .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? null : Promise.reject(error)))
+  await cluster.askAny('starting a backup', (node) => node.holdWrites(0, 0))
 }
 
 /** Takes a cut. Rejects with `NO_QUORUM` or `NOT_CONNECTED` if a partition has no leader within the cluster's time limit. */
@@ -83,7 +80,7 @@ export async function withCut<Result>(
   }
   throw new WalrusError(
     'ASK_TIMEOUT',
-    "could not take a consistent cut, because the cluster's partitions kept changing; nodes of an earlier version cannot hold writes, so finish the upgrade, or try again when the cluster is less busy",
+    "could not take a consistent cut, because the cluster's partitions kept changing; try again when the cluster is less busy",
   )
 }
 

@@ -26,10 +26,8 @@ export function unlessDeleted<Result>(call: Promise<Result>): Promise<Result | u
   })
 }
 
-/** Fetches a topic's histories. Undefined for the cursor log (which needs none), for a deleted topic, or if the node runs an earlier release. */
+/** Fetches a topic's histories. Undefined for the cursor log (which needs none), and for a deleted topic. */
 export async function historiesOf(cluster: BackupSource, config: TopicConfig): Promise<History[] | undefined> {
   if (config.name === CURSOR_TOPIC) return undefined
-  return unlessDeleted(cluster.histories(config)).catch((error) =>
-    systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? undefined : Promise.reject(error),
-  )
+  return unlessDeleted(cluster.histories(config))
 }

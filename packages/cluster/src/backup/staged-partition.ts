@@ -200,11 +200,8 @@ export class StagedPartition {
     return this.#purged
   }
 
-  /** Fetches the leader's `purged` offset. An older leader yields 0; the copy must then reach each tombstone within `deleteGraceMs`. */
   #askPurged(): Promise<number> {
-    return this.#options.cluster
-      .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))
-      .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? 0 : Promise.reject(error)))
+    return this.#options.cluster.askLeader(this.#partitionRef, (leader, key) => leader.purged(key))
   }
 
   /** Reads from the batch that contains `offset`. If the offset is out of range, returns the partition's current bounds instead. */

@@ -205,17 +205,11 @@ export class MoveSchedule {
     const isStalled = hasSameReplicas(from, to) && nowMs > startedMs + STALLED_MS
     const isPossible =
       [to.holder, ...newReplicas(from, to)].every((node) => nodes.get(node)?.isAvailable) &&
-      this.#canMove(partition, this.#options.catalog.chains.get(partition)!.at(-1)!)
+      !this.#isChanging(partition, this.#options.catalog.chains.get(partition)!.at(-1)!)
     if (isPossible && !isStalled && this.#options.catalog.isBalancing) return
     if (isStalled) this.#stalled.set(partition, nowMs + RETRY_MS)
     this.#running.delete(partition)
     this.#planAtMs = 0
-  }
-
-  /** A leader that runs an earlier version ignores moves. */
-  #canMove(partition: string, lease: Lease): boolean {
-    const leader = this.#options.catalog.nodes.get(lease.holder)
-    return leader?.canBalance === true && !this.#isChanging(partition, lease)
   }
 
   /** Whether the replicas are about to change the lease on their own, either to fail over or to reach the configured replica count. */
@@ -247,7 +241,8 @@ export class MoveSchedule {
       const lease = catalog.chains.get(key)!.at(-1)!
       const { topic } = partitionOf(key)
       const { copies, holder: leaderId } = this.#running.get(key)?.to ?? lease
-      const isFixed = this.#running.has(key) || this.#stalled.has(key) || pinned.has(key) || !this.#canMove(key, lease)
+      const isFixed =
+        this.#running.has(key) || this.#stalled.has(key) || pinned.has(key) || !!this.#isChanging(key, lease)
       return { key, topic, copies, holder: leaderId, isFixed, isInternal: isInternal(topic) }
     })
     return planMoves(this.#watch.nodes, partitions)

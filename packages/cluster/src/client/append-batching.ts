@@ -60,8 +60,6 @@ export class AppendBatcher {
   readonly #queues = new Map<string, Queue>()
   /** The queues that have a part to send in the next microtask. */
   #gathering: Queue[] = []
-  /** Connections to nodes that do not support `appendMany`. Upgrading or rolling back a node creates a new connection. */
-  readonly #withoutMany = new WeakSet<OpenCalls>()
   #overdueCheck: Timer | undefined
 
   constructor(machine: Machine, connections: NodeConnections, leaders: LeaderCache) {
@@ -102,7 +100,7 @@ export class AppendBatcher {
       queue.gathering = undefined
       const connection = this.#route(part)
       if (connection === undefined) continue
-      if (part.bytes > SHARING_BYTES_MAX || this.#withoutMany.has(connection)) {
+      if (part.bytes > SHARING_BYTES_MAX) {
         this.#appendAll(connection, part)
         continue
       }
@@ -188,11 +186,7 @@ export class AppendBatcher {
         onParts(answers)
       })
       .catch((error) => {
-        const isUnknown = systemErrorCode(error) === 'UNKNOWN_MESSAGE'
-        if (isUnknown) this.#withoutMany.add(connection)
-        // An older node has stored nothing, so a retry is safe. Each lane resends from its head, which preserves the order.
-        const reason = isUnknown ? notConnectedError('the node runs an older version') : error
-        for (const part of parts) this.#fail(part, reason)
+        for (const part of parts) this.#fail(part, error)
       })
   }
 

@@ -2,7 +2,7 @@
 // and the reply reports any rebalance. Heartbeats continue while the consumers' own threads are busy.
 
 import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
-import { type Blockage, hasNewQuestion, systemErrorCode } from '@walrus-log/core'
+import { type Blockage, hasNewQuestion } from '@walrus-log/core'
 import { isSameShares } from '../groups/session-timeout.js'
 
 /** Calls the current group coordinator until it replies or the member is abandoned. */
@@ -41,7 +41,7 @@ export class Heartbeats {
       while (isWanted()) {
         const attendance = await this.#ask(() =>
           isWanted() ? { ...session.member, ...session.blockage() } : undefined,
-        ).catch(unlessDropped)
+        )
         if (attendance === null) continue
         const { shares, isAssigned, moves } = attendance
         const hasChanged =
@@ -74,9 +74,3 @@ export class Heartbeats {
 }
 
 const isPaused = (shares: readonly { isPaused?: true }[]): boolean => shares.some((share) => share.isPaused)
-
-/** Ignores the error from an older node that dropped the member during its long poll. The next heartbeat rejoins the group. */
-function unlessDropped(error: unknown): null {
-  if (systemErrorCode(error) !== 'CONSUMER_FENCED') throw error
-  return null
-}

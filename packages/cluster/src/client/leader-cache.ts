@@ -1,6 +1,6 @@
 // A client's cache of which nodes lead and replicate the partitions of the topics that it uses.
 
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { partitionKey } from '../metadata/catalog.js'
 import { LEADERS_MAX, type Leadership } from '../net/calls/node-calls.js'
@@ -107,14 +107,9 @@ export class LeaderCache {
   async #askLeaders(positions: Lookup['positions']): Promise<(Leadership | null)[]> {
     await new Promise<void>((resolve) => this.#machine.soon(resolve))
     if (this.#lookup?.positions === positions) this.#lookup = undefined
-    try {
-      const found = await this.#connections.askAny((node) => node.leaders([...positions.keys()]))
-      await this.#connections.ensureKnown(found.flatMap((one) => one?.holder ?? []))
-      return found
-    } catch (error) {
-      if (systemErrorCode(error) === 'UNKNOWN_MESSAGE') return []
-      throw error
-    }
+    const found = await this.#connections.askAny((node) => node.leaders([...positions.keys()]))
+    await this.#connections.ensureKnown(found.flatMap((one) => one?.holder ?? []))
+    return found
   }
 
   async #askTopic({ topic: name, createdMs }: PartitionRef, topic: KnownTopic): Promise<void> {

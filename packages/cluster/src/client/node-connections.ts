@@ -1,6 +1,5 @@
 import { isDenial, type Remote, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
-import { featuresOfGreeting } from '../metadata/features.js'
 import { nameOf } from '../net/addresses.js'
 import { clientLinks } from '../net/calls/ask-cluster.js'
 import type { KnownNode, NodeCalls } from '../net/calls/node-calls.js'
@@ -24,8 +23,7 @@ const DISK_FULL_MS = 10_000
 /** Errors after which another node may succeed: nothing was done, or the outcome is unknown. They include failures of a node's own disk. */
 const TRANSIENT = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
 
-/** `features` are those of the node's greeting. They tell the releases from 0.3.0 to 0.6.0 apart, which all speak one protocol version. */
-export type NodeCall<Result> = (node: Remote<NodeCalls>, features: readonly string[], via: Via) => Promise<Result>
+export type NodeCall<Result> = (node: Remote<NodeCalls>, via: Via) => Promise<Result>
 
 /** The connection of a call. Each connection has its own `greeting` object. */
 export interface Via {
@@ -113,9 +111,9 @@ export class NodeConnections {
     return this.#links.isConnected(node, isLoad)
   }
 
-  /** See `Links.versionOf`. */
-  versionOf(node: number, isLoad = false): number {
-    return this.#links.versionOf(node, isLoad)
+  /** Describes a node that this client refuses for its release. Undefined if there is none. */
+  get outdated(): string | undefined {
+    return this.#nodes.map(({ id }) => this.#links.mismatchOf(id)).find((reason) => reason !== undefined)
   }
 
   /** Calls the node at once, or rejects with `NOT_CONNECTED`. Set `isLoad` if the call or its reply carries records. */
@@ -125,7 +123,7 @@ export class NodeConnections {
     this.#open++
     try {
       const via = { greeting: this.#links.greetingOf(node, isLoad), port: this.#links.portOf(node, isLoad) }
-      return await call(this.#links.to(node, ASK_MS, isLoad, onProgress), featuresOfGreeting(via.greeting), via)
+      return await call(this.#links.to(node, ASK_MS, isLoad, onProgress), via)
     } catch (error) {
       if (isTransient(error)) this.#refusals++
       throw error
@@ -276,8 +274,5 @@ export class NodeConnections {
     await this.#links.close()
   }
 }
-
-export const tooOldError = (problem: string, cause: unknown): WalrusError =>
-  new WalrusError('UNKNOWN_MESSAGE', `${problem}; upgrade all nodes`, { cause })
 
 export const notConnectedError = (reason: string): WalrusError => new WalrusError('NOT_CONNECTED', `${reason}; retry`)

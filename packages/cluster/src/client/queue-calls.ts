@@ -1,26 +1,19 @@
-import {
-  isFeatureRequest,
-  isQueueChange,
-  type QueueRequest,
-} from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
-import { type Clock, type Remote, systemErrorCode, type Timer } from '@walrus-log/core'
+import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
+import { type Clock, type Remote, type Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
-import { needsRelease } from '../metadata/features.js'
 import { type NodeCalls, POLLS_MAX } from '../net/calls/node-calls.js'
 import type { Hello } from '../net/wire/messages.js'
 import type { PartitionRef } from './leader-cache.js'
-import { tooOldError, type Via } from './node-connections.js'
+import type { Via } from './node-connections.js'
 
 /** A queue's service holds a `result` for less than this. */
 const RESULT_MS = 6000
 /** How many waits for results are sent although their node may stop reading. More could block the reports that they wait for. */
 const RESULTS_MAX = 4096
-/** Not an answer: the wait must be one of those. */
-const NEEDS_TURN = Symbol('needs a turn')
 /** The pause between the probes of a connection on which takes wait. */
 const PROBE_MS = 5000
 
-type Attempt = (leader: Remote<NodeCalls>, key: string, features: readonly string[], via: Via) => Promise<unknown>
+type Attempt = (leader: Remote<NodeCalls>, key: string, via: Via) => Promise<unknown>
 type Send = (leader: Remote<NodeCalls>, via: Via) => Promise<unknown>
 
 /** The takes that wait on one connection. */
@@ -105,16 +98,12 @@ export class QueueCalls {
 
   async #awaitResult(request: QueueRequest): Promise<unknown> {
     const timeoutMs = this.#timeoutMs + RESULT_MS
-    if (this.#polls.size <= POLLS_MAX) {
-      const answer = await this.#poll(request, timeoutMs, 'again', async (leader, { greeting }) =>
-        greeting.readsPastPolls ? leader.queue(request) : NEEDS_TURN,
-      )
-      if (answer !== NEEDS_TURN) return answer
-    }
+    const poll = (): Promise<unknown> => this.#poll(request, timeoutMs, 'again', (leader) => leader.queue(request))
+    if (this.#polls.size <= POLLS_MAX) return poll()
     if (this.#results < RESULTS_MAX) this.#results++
     else await new Promise<void>((resolve) => this.#turns.add(resolve))
     try {
-      return await this.#poll(request, timeoutMs, 'again', (leader) => leader.queue(request))
+      return await poll()
     } finally {
       const [next] = this.#turns
       if (this.#turns.delete(next)) next()
@@ -134,20 +123,8 @@ export class QueueCalls {
   ): Promise<unknown> {
     const { op, topic, createdMs } = request
     const options = { what: `a call of queue ${topic}`, isChange: isQueueChange(request), timeoutMs }
-    const attempt: Attempt = (leader, _key, features, via) =>
-      isFeatureRequest(request) && !features.includes('revised-jobs')
-        ? Promise.reject(tooOldError(needsRelease('revised-jobs'), undefined))
-        : needingQueues(send(leader, via), features)
+    const attempt: Attempt = (leader, _key, via) => send(leader, via)
     // A heartbeat must not wait behind records.
     return this.#callLeader({ topic, createdMs, partition: 0 }, attempt, options, op !== 'beat')
   }
-}
-
-/** Adds advice if the node runs a release without queues. Such a node knows neither the call nor the owner. */
-export function needingQueues<Result>(reply: Promise<Result>, features: readonly string[]): Promise<Result> {
-  if (features.includes('queues')) return reply
-  return reply.catch((cause) => {
-    const isRefused = /^(UNKNOWN_MESSAGE|INVALID_ARGUMENT)$/.test(systemErrorCode(cause))
-    throw isRefused ? tooOldError('queues need a newer release of walrus', cause) : cause
-  })
 }

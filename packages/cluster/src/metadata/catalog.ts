@@ -29,18 +29,9 @@ export interface NodeEntry {
   isLeaving: boolean
   isDraining: boolean
   zone?: string
-  /** The node can plan and carry out moves. Earlier versions omit this, including after a rollback. */
-  canBalance?: boolean
-  /** The features that the node's release supports. Releases before 0.6.0 omit this, and read only the flags below: see `features.ts`. */
+  /** The features that the node's release supports. Entries stored before 0.6.0 lack them. See `features.ts` for the other flags. */
   features?: readonly string[]
-  canDeleteGroups?: boolean
-  canPauseGroups?: boolean
-  canAddPartitions?: boolean
-  canSchedule?: boolean
-  canScheduleJobs?: boolean
-  canTransact?: boolean
-  canServeKafka?: boolean
-  /** The node raises Kafka's leader epochs after a full cluster restart. See `cluster-starts.ts`. */
+  /** The node raises Kafka's leader epochs after a full cluster restart. Entries stored before 0.5.0 lack it. See `cluster-starts.ts`. */
   canRaiseEpochs?: boolean
   /** The address for Kafka clients; omitted if the node has no Kafka port. */
   kafka?: { host: string; port: number }
@@ -50,9 +41,7 @@ export interface NodeEntry {
   isTlsOnly?: boolean
   /** The id of the object store that the node was started with. */
   store?: string
-  /** Since this time, the node has run only versions that support pruning; 0 means that it always has. Earlier versions omit this. */
-  canPruneSinceMs?: number
-  /** See `Hello`. Earlier versions omit `start` and `stamp`. */
+  /** See `Hello`. Entries that earlier releases stored may lack `start` and `stamp`. */
   start?: string
   stamp?: number
 }
@@ -60,7 +49,7 @@ export interface NodeEntry {
 /** The register that each pruning writes. */
 export interface PrunedEntry {
   count: number
-  /** Whether anything other than deleted topics has been pruned. If so, an earlier release can no longer read the metadata. */
+  /** Whether anything other than deleted topics has been pruned. If so, the feature `pruning` is in use. */
   isFinal: boolean
   /** Summarizes all pruned `deleted/` registers, with their highest count and latest time. */
   forgotten?: DeletedEntry | undefined

@@ -10,7 +10,7 @@ export interface RegisterChange {
   expected?: readonly [key: string, version: number][]
   /** A null value clears the register, but leaves its version. */
   set: readonly [key: string, value: unknown][]
-  /** Registers to remove together with their versions. Earlier releases ignore this: see `pruning.ts`. */
+  /** Registers to remove together with their versions. See `pruning.ts`. */
   drop?: readonly string[] | undefined
 }
 

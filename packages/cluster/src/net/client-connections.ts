@@ -21,7 +21,7 @@ import { type AppendManyArguments, checkAppendMany, runAppendMany } from './call
 import { type CallSource, type FollowResult, isGathered, POLL_BYTES_MAX } from './calls/node-calls.js'
 import { unpackArguments } from './calls/packed-batches.js'
 import { errorForClient } from './client-errors.js'
-import { versionRefusal, WRONG_KEY } from './links.js'
+import { peerRefusal, WRONG_KEY } from './links.js'
 import { isSameKey, RouteAnnouncer, type RouteOf } from './routes.js'
 import {
   decodedBytes,
@@ -373,7 +373,7 @@ class BinaryConnection implements CallSource {
     const own = this.#options.hello()
     if (this.#greetsLast) this.#socket.write(encodeMessage(key === undefined ? own : ({ ...own, key } satisfies Hello)))
     if (key !== undefined) onReached?.()
-    const refusal = versionRefusal(own, hello)
+    const refusal = peerRefusal(own, hello)
     if (refusal !== undefined) return this.#refuse(refusal.reason)
     if (hello.wantsRoutes === true && routeOf !== undefined) {
       this.#announcer = new RouteAnnouncer(machine, (partition) => {

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { answerCall, type CallMessage, type Remote, remoteOf, type Timer, type WalrusError } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
+import { isTooOld } from '../metadata/features.js'
 import type { Credentials } from '../security/access.js'
 import type { AdmissionReport } from './access/admission.js'
 import { nameOf } from './addresses.js'
@@ -92,6 +93,7 @@ export class Links {
   /** All links that are open or being dialled, in both directions. */
   readonly #links = new Set<Link>()
   /** Accepted links, each with the other side's greeting. */
+  readonly #mismatches = new Map<number, string | undefined>()
   readonly #greeted = new Map<Link, Hello>()
   readonly #calls = new WeakMap<Link, OpenCalls>()
   readonly #lastContactMs = new Map<number, number>()
@@ -168,11 +170,12 @@ export class Links {
         node = hello.node
         isDataThread = hello.isDataThread === true
         if (hello.wantsRoutes === true && routeOf !== undefined) announcer = new RouteAnnouncer(machine, routeOf)
-        const ofVersion = versionRefusal(this.#options.hello(), hello)
+        const ofVersion = peerRefusal(this.#options.hello(), hello)
+        if (this.#channels.has(node)) this.#mismatches.set(node, ofVersion?.reason)
         isOtherVersion = ofVersion !== undefined
         const refusal = ofVersion ?? this.#check(link, hello)
         if (refusal === undefined) this.#greeted.set(link, hello)
-        // Report a version mismatch from this side, because an older node's refusal has less detail. Commands (id 0) report it themselves.
+        // Report a version mismatch from this side, because an older node may not refuse this one. Commands (id 0) report it themselves.
         else if (isOtherVersion && node !== 0) onRefused(refusal)
         return refusal
       },
@@ -364,9 +367,9 @@ export class Links {
     return link?.isReady ? this.#calls.get(link) : undefined
   }
 
-  /** The protocol version of the connection, or 0 if there is none. */
-  versionOf(node: number, isLoad = false): number {
-    return this.isConnected(node, isLoad) ? this.#channels.get(node)![Number(isLoad)].link!.version : 0
+  /** Why the node's last greeting was refused, if that was for its release. */
+  mismatchOf(node: number): string | undefined {
+    return this.#mismatches.get(node)
   }
 
   /** The node's greeting on a connection that `isConnected`. */
@@ -405,7 +408,7 @@ export class Links {
           }, onClosed),
         check: (greeting, link) => {
           const elsewhere = checkAddress?.(greeting, address)
-          const refusal = elsewhere ?? versionRefusal(hello(), greeting) ?? this.#check(link, greeting)
+          const refusal = elsewhere ?? peerRefusal(hello(), greeting) ?? this.#check(link, greeting)
           return refusal && { code: elsewhere === undefined ? 'INVALID_ARGUMENT' : 'NOT_CONNECTED', refusal }
         },
         ask: (link) => this.#calls.get(link)!.ask(name, args, { timeoutMs }),
@@ -476,6 +479,21 @@ export function versionRefusal(own: Versions, other: Versions): LinkRefusal | un
     reason: `versions ${Number(older.version)} and ${Number(version)} of the protocol between nodes do not understand each other; upgrade one release at a time, or stop all nodes, and start them and 'walrus cluster' with the same version of walrus, which applications need too`,
     isFinal: false,
   }
+}
+
+/** Clients list no features, so only those before 0.7.0 can be recognized, by this version of the protocol. */
+const CLIENT_VERSION_MIN = 6
+
+/** Like `versionRefusal`, and also refuses a node, client or command that is older than 0.9.0. Clients in other languages have no `node`. */
+export function peerRefusal(own: Versions, other: Hello): LinkRefusal | undefined {
+  const refusal = versionRefusal(own, other)
+  if (refusal !== undefined || typeof other.node !== 'number') return refusal
+  if (other.node === 0 ? other.version >= CLIENT_VERSION_MIN : !isTooOld(other)) return undefined
+  const reason =
+    other.node === 0
+      ? 'this cluster serves no application or command that is older than walrus 0.9.0; upgrade it'
+      : `node ${other.node} is older than walrus 0.9.0, and cannot run beside a release after that; upgrade all nodes to 0.9.0 first, or stop all nodes and start them with the newest release`
+  return { reason, isFinal: false }
 }
 
 /** An error's message without the leading code and the trailing advice. */

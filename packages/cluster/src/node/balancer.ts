@@ -45,9 +45,7 @@ export class Balancer implements Part {
 
   get #planner(): number | undefined {
     const { catalog, peers } = this.#options
-    const able = [...catalog.nodes].filter(
-      ([id, { canBalance, isLeaving }]) => canBalance && !isLeaving && peers.isAlive(id),
-    )
+    const able = [...catalog.nodes].filter(([id, { isLeaving }]) => !isLeaving && peers.isAlive(id))
     return able.length === 0 ? undefined : minOf(able.map(([id]) => id))
   }
 

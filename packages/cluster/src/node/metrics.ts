@@ -169,7 +169,7 @@ async function ofKafka({ kafka }: MetricSources): Promise<NodeMetric[]> {
   return [
     metric(
       'walrus_kafka_serving',
-      "1 if Kafka's clients are served, 0 until all nodes are upgraded",
+      "1 if Kafka's clients are served, 0 until the node has joined its cluster",
       Number(isServing),
     ),
     metric('walrus_kafka_connections', "Connections of Kafka's clients", connections),

@@ -102,8 +102,6 @@ export class MovedReplicas {
     const { holder: leader, number, copies } = lease
     const wanted = catalog.topics.get(partitionOf(partition).topic)!.copies
     if (copies.length < wanted || !copies.every((copy) => peers.isAlive(copy))) return false
-    // An earlier version does not list all the nodes whose acknowledgements it relies on.
-    if (!catalog.nodes.get(leader)?.canBalance) return false
     const status = await links
       .to(leader)
       .copyStatus(partition)

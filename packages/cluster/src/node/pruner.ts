@@ -1,6 +1,6 @@
 // Removes the registers that the cluster no longer needs. Every node checks its own copy; of two identical changes, only one takes effect.
 
-import { maxOf, minOf, pushAll } from '@walrus-log/core'
+import { minOf, pushAll } from '@walrus-log/core'
 import { type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
 import { deletedRegisters, guardsOf, nameTraces, pruneChain, pruningMarkOf, tokenTraces } from '../metadata/pruning.js'
 import type { NodePhase, Part, PartDependencies } from './part.js'
@@ -11,9 +11,8 @@ export type PrunerOptions = PartDependencies<'metadata' | 'catalog' | 'peers' | 
 const CHECK_BEATS = 80
 /** The number of checks in about an hour, which outlasts any call that creates a token and lets nodes remove a deleted topic's files. */
 const TOKEN_CHECKS = 60
-/** Pruning anything but deleted topics prevents a rollback, so it waits until this many registers are prunable and the upgrade is a week old. */
+/** Anything but deleted topics is pruned only once this many registers are prunable. */
 const PRUNABLE_MIN = 10_000
-const ROLLBACK_MS = 7 * 86_400_000
 /** The maximum number of keys dropped at once, so that the Raft entry stays below 1 MiB. */
 const KEYS_MAX = 1000
 /** The minimum number of names worth pruning. Once any are pruned, every new topic's id has a numeric suffix, as in `trips~1`. */
@@ -44,15 +43,13 @@ export class Pruner implements Part {
   }
 
   async beat(): Promise<void> {
-    const { machine, metadata, catalog } = this.#options
+    const { metadata, catalog } = this.#options
     if (--this.#beatsLeft > 0 || !this.#isPossible) return
     this.#beatsLeft = this.#sooner(CHECK_BEATS)
     if (this.#checks++ % this.#sooner(TOKEN_CHECKS) === 0)
       this.#versions = { recent: metadata.registers.version, settled: this.#versions.recent }
     if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.#wake()
 
-    const upgradedMs = maxOf([...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
-    if (!catalog.isPruned && upgradedMs > 0 && machine.dateMs() < upgradedMs + ROLLBACK_MS) return
     const { registers } = metadata
     const { settled } = this.#versions
     // Each member writes its register once a minute, which shows that it has seen the earlier deletions.
@@ -72,12 +69,11 @@ export class Pruner implements Part {
     return this.#options.machine.sooner?.(count) ?? count
   }
 
-  /** Whether all members are up and support pruning. A node of an earlier release could propose a stale change that pruning would not block. */
+  /** Whether all members are up, and have registered since their last start. */
   get #isPossible(): boolean {
     const { catalog, peers } = this.#options
     return [...catalog.nodes].every(
-      ([id, { canPruneSinceMs, generation }]) =>
-        canPruneSinceMs !== undefined && peers.isAlive(id) && peers.places[id]?.generation === generation,
+      ([id, { generation }]) => peers.isAlive(id) && peers.places[id]?.generation === generation,
     )
   }
 

@@ -66,7 +66,7 @@ export interface ReplicateReply {
   committed: number
   /** The replica's first offset. Set only if the replica begins later than the partition. See `MissingPrefix`. */
   first?: number
-  /** Set while the disk of a queue's replica is full: what is left of its reserve. 0.7.0 has none. */
+  /** Set while the disk of a queue's replica is full: what is left of its reserve. */
   roomBytes?: number
   /** The batches did not continue the replica's log: resend from `next`. */
   isGap?: boolean

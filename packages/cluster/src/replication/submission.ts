@@ -15,8 +15,8 @@ export interface Submission {
  * - `sequence`: earlier records are missing.
  * - `fenced`: the named producer was reopened, and this epoch is no longer accepted.
  * - `malformed`: the bytes are not the stated number of valid producer batches.
- * - `full`: a queue's disks are full. Clients of 0.7.0 take this for `not-holder`.
- * - `buffer-full`: the partition has reached its limit under `bufferBytes`. Clients of 0.8.0 take this for `not-holder`.
+ * - `full`: a queue's disks are full.
+ * - `buffer-full`: the partition has reached its limit under `bufferBytes`.
  * - `unknown-producer`: the first batch of a Kafka producer is missing.
  *
  * After a refusal, the sender resends in order from its first uncommitted batch. The leader detects duplicates.

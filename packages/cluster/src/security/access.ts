@@ -8,7 +8,7 @@ export interface Rights {
   group: readonly string[]
   monitor: boolean
   operate: boolean
-  /** The entity types whose entities the caller may message but not delete. Omitted if empty, because an earlier release rejects the field. */
+  /** The entity types whose entities the caller may message but not delete. Omitted if empty. */
   askOnly?: readonly string[] | undefined
 }
 

@@ -33,10 +33,8 @@ export interface OwnerLink {
   readonly calls: Calls<OwnerCalls>
   readonly channel: Channel
   readonly pid: number
-  /** The version of the protocol that both sides speak. */
-  readonly version: number
   /** See `Welcome`. */
-  readonly key: number | undefined
+  readonly key: number
   /** Whether this process is the owner. */
   readonly isOwn: boolean
 }
@@ -162,7 +160,7 @@ export class Election {
       const welcome = (answer: Welcome): void => {
         if (!('version' in answer))
           return reject(answer.refusal ? decodeError(answer.refusal) : incompatible(answer.pid, answer.versions))
-        this.link = { calls, channel, pid: answer.pid, version: answer.version, key: answer.key, isOwn }
+        this.link = { calls, channel, pid: answer.pid, key: answer.key, isOwn }
         onChanged()
       }
       let hasOffered = false

@@ -1,7 +1,6 @@
 import { storeFencedError } from '@walrus-log/actors/internal/log/common/errors.js'
 import type { OwnerState, SentEvent } from '@walrus-log/actors/internal/log/forward/protocol/sharing.js'
-import { unmirroredOwnerError } from '@walrus-log/actors/internal/log/raw/served-log.js'
-import { encodeError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { NO_TIMEOUT, type OwnerClient } from './owner-client.js'
 import type { SharedMachine } from './shared-machine.js'
 
@@ -43,7 +42,7 @@ export class HostMirror {
     machine.declare('mirrored')
   }
 
-  takeState({ term, pid, storeUrl, isFenced }: OwnerState): void {
+  takeState({ term, storeUrl, isFenced }: OwnerState): void {
     const { election } = this.#client
     election.isFenced ||= isFenced
     if (election.mirroring !== 'mirrored') election.mirroring = storeUrl === undefined ? 'unmirrored' : 'mirrored'
@@ -52,11 +51,7 @@ export class HostMirror {
     this.#machine.declare(election.isFenced || this.#hasLeft ? undefined : election.mirroring)
     if (term === this.#term) return
     this.#term = term
-    // Only an owner of version 1 opens a mirrored log without its store.
-    if (election.mirroring === 'mirrored' && storeUrl === undefined) {
-      this.#failedTerm = term
-      this.onEvent({ type: 'store-failed', error: encodeError(unmirroredOwnerError(pid)) })
-    } else if (this.#failedTerm !== undefined) this.#awaitRecovery()
+    if (this.#failedTerm !== undefined) this.#awaitRecovery()
   }
 
   takeEvents(events: readonly SentEvent[]): void {
@@ -97,11 +92,7 @@ export class HostMirror {
     requireUnfenced()
     await this.#client.repeat(
       options,
-      async ({ calls, version, pid }) => {
-        // An owner of version 1 without a store would report success.
-        if (version < 2 && (await calls.ask(undefined, 'state')).storeUrl === undefined) throw unmirroredOwnerError(pid)
-        return calls.ask(undefined, 'stored', waitsForever, changedTopic ?? null)
-      },
+      ({ calls }) => calls.ask(undefined, 'stored', waitsForever, changedTopic ?? null),
       requireUnfenced,
     )
   }
@@ -141,11 +132,7 @@ export class HostMirror {
       if (election.failure !== undefined) throw election.failure
     }
     await this.#client
-      .repeat(
-        { what: 'closing the log', timeoutMs: DEPART_MS },
-        async ({ calls, version }) => (version < 2 ? undefined : calls.ask(undefined, 'depart')),
-        abort,
-      )
+      .repeat({ what: 'closing the log', timeoutMs: DEPART_MS }, ({ calls }) => calls.ask(undefined, 'depart'), abort)
       .catch(() => {})
   }
 }

@@ -105,7 +105,7 @@ export class OwnerUpdates implements SharedCalls {
   /** A direct connection ends with its session, so these calls are not repeated. */
   get #directCalls(): OwnerLink['calls'] | undefined {
     const { link } = this.#client.election
-    return link?.key === undefined ? undefined : link.calls
+    return link?.calls
   }
 
   async beginClosing(): Promise<void> {

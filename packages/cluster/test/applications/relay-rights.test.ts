@@ -122,7 +122,6 @@ test(
       const call = ++session
       return encodeRelayedBatch({
         sender: call,
-        confirmed: [1],
         messages: [{ call, after: undefined, ...valid, ...change }],
       })
     }

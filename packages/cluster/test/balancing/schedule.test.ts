@@ -16,7 +16,7 @@ const LEASE_ENTRIES = 100
 
 /** The topic `t` has its replicas on nodes 1 to 3. */
 function clusterOf(nodeCount: number, holders: readonly number[]) {
-  const entry = { generation: 1, isLeaving: false, isDraining: false, canBalance: true } as NodeEntry
+  const entry = { generation: 1, isLeaving: false, isDraining: false } as NodeEntry
   const leaseOf = (leader: number): Lease => ({ number: 1, holder: leader, generation: 1, first: 0, copies: [1, 2, 3] })
   const catalog = {
     nodes: new Map(Array.from({ length: nodeCount }, (_, index) => [index + 1, { ...entry }])),
@@ -165,15 +165,6 @@ test('moves to a node continue as long as any of its new replicas makes progress
     return copying(1).length
   }
   expect([90, 89, 88, 88].map(movesAfterReports)).toEqual([2, 2, 2, 0])
-})
-
-test('partitions whose leader runs an earlier version do not move, and do not block other moves', () => {
-  const { after, catalog } = clusterOf(3, [1, 1, 1, 1, 2, 2, 2, 2])
-  delete catalog.nodes.get(1)!.canBalance
-  catalog.nodes.get(1)!.generation++
-  for (const [lease] of catalog.chains.values()) if (lease.holder === 1) lease.generation++
-  after(0)
-  expect(after(UP_MS).map(({ from, to }) => [from.holder, to.holder])).toEqual(Array(2).fill([2, 3]))
 })
 
 test('turning balancing off cancels the running moves, but the status still shows the plan', () => {

@@ -104,19 +104,6 @@ async function commitOften(mails: Topic<number>): Promise<void> {
   await consumer.close()
 }
 
-/** Previews a rescue while the node imitates the replies of an earlier version. */
-async function previewAtEarlierVersion(world: World, node: WorldNode) {
-  const { methods } = node.node!.parts.reads
-  const { copyHere } = methods
-  methods.copyHere = async (partition) => {
-    const { keptFrom: _, ...status } = (await copyHere(partition))!
-    return status
-  }
-  const plan = await world.settled('the preview', world.at(node).rescue(CURSOR_TOPIC, 0, null))
-  methods.copyHere = copyHere
-  return plan
-}
-
 test("a rescue of the cursor topic keeps the replica's cursors, even if the log was trimmed past the replica's end", () =>
   withProcesses(async () => {
     const cluster = await clusterFor(CURSOR_TOPIC)
@@ -124,10 +111,6 @@ test("a rescue of the cursor topic keeps the replica's cursors, even if the log 
     await cluster.run(commitOften)
     const end = await cluster.leaveBehind(commitOften)
     await cluster.loseOthers()
-    expect(await previewAtEarlierVersion(cluster.world, cluster.world.nodes[0])).toMatchObject({
-      mayLoseOlder: true,
-      outdated: [1],
-    })
     const plan = await cluster.rescue(null)
     expect(plan).toMatchObject({ node: cluster.late.id, end })
     expect(plan.mayLoseOlder).toBeUndefined()
@@ -154,7 +137,7 @@ test('a rescue warns if the replica was still being refilled, and a group that l
     cluster.stop(late)
     await cluster.loseOthers()
     const plan = await cluster.rescue(null)
-    expect(plan).toMatchObject({ node: late.id, mayLoseOlder: true, outdated: [] })
+    expect(plan).toMatchObject({ node: late.id, mayLoseOlder: true })
     await cluster.rescue(plan.end)
     expect(await cluster.run((mails) => takeOne(mails, 'idle', 2))).toBe(1)
     const firstOfNewTopic = await cluster.run(async (_mails, walrus) => {
@@ -184,7 +167,7 @@ test('a rescue of the schedule topic keeps the pending records that the replica 
   withProcesses(async () => {
     const cluster = await clusterFor(SCHEDULE_TOPIC)
     const churn = async (mails: Topic<number>): Promise<void> => {
-      for (const _ of numbers(0, 20)) await mails.unschedule((await mails.schedule(-1, { afterMs: DUE_MS })).id)
+      for (const _ of numbers(0, 20)) await mails.cancelScheduled((await mails.schedule(-1, { afterMs: DUE_MS })).id)
     }
     await cluster.run((mails) => Promise.all(numbers(0, 5).map((value) => mails.schedule(value, { afterMs: DUE_MS }))))
     await cluster.run(churn)

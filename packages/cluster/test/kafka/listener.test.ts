@@ -1,8 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Metadata } from '#cluster/controller/metadata.js'
-import type { NodeEntry } from '#cluster/metadata/catalog.js'
 import { KafkaListener } from '#cluster/node/kafka/listener.js'
-import { Disconnected } from '../../../kafka/test/support/client.js'
 import { addressOf } from '../world/world.js'
 import { describeTopic, KAFKA_PORT, kafkaScene } from './scene.js'
 
@@ -39,28 +36,6 @@ test('a partition has no Kafka leader while its leader has no Kafka port, and th
   const { brokers, partition } = await done(describeTopic(connect(second)))
   expect([brokers.map(({ nodeId }) => nodeId), partition.leaderId]).toEqual([[2], -1])
   expect(linesWith('restart node 1 with --kafka-port')).toHaveLength(1)
-})
-
-test('Kafka clients are disconnected and refused while a node of an earlier version is in the cluster', async () => {
-  const { world, done, connect, create, linesWith } = await kafkaScene()
-  await create()
-  const [first, , third] = world.nodes
-  const before = connect(first)
-  await done(describeTopic(before))
-  const { change } = Metadata.prototype
-  const older = vi.spyOn(Metadata.prototype, 'change').mockImplementation(function (this: Metadata, wanted, signal) {
-    for (const [key, entry] of wanted.set) if (key === 'node/3') delete (entry as NodeEntry).canServeKafka
-    return change.call(this, wanted, signal)
-  })
-  await done(world.stop(third)).finally(() => older.mockRestore())
-  await world.pass(500)
-  expect(before.isClosed).toBe(true)
-  await expect(done(describeTopic(connect(first)))).rejects.toThrow(Disconnected)
-  expect(linesWith('upgrade or remove node 3')).not.toEqual([])
-  world.start(third)
-  await world.until('it is back', () => world.serving.length === 3)
-  await world.pass(500)
-  expect((await done(describeTopic(connect(first)))).error).toBe('NONE')
 })
 
 test('a connection that arrives before its node has registered is served after the registration', async () => {

@@ -1,7 +1,4 @@
-import { STAGING_TOPIC } from '@walrus-log/core'
-import { expect, test, vi } from 'vitest'
-import { Metadata } from '#cluster/controller/metadata.js'
-import type { NodeEntry } from '#cluster/metadata/catalog.js'
+import { expect, test } from 'vitest'
 import { fetchOffset, type Send, Transactor } from '../../../kafka/test/support/transactions.js'
 import type { WorldNode } from '../world/world.js'
 import { kafkaScene, TOPIC } from './scene.js'
@@ -59,29 +56,4 @@ test("a pause of the coordinator does not use up a transaction's timeout", async
   world.unpause(node)
   await world.pass(100)
   expect(await done(producer.end(true))).toBe('NONE')
-})
-
-test('transactions wait until all nodes are upgraded, and consumers do not', async () => {
-  const { world, done, sendTo, coordinator, linesWith } = await scene()
-  const first = (await coordinator())!
-  const older = world.nodes.find((node) => node !== first)!
-  const restart = async (): Promise<void> => {
-    await done(world.stop(older))
-    world.start(older)
-    await world.until('it is back', () => world.serving.length === 3)
-    await world.pass(8000)
-  }
-  const { change } = Metadata.prototype
-  const spy = vi.spyOn(Metadata.prototype, 'change').mockImplementation(function (this: Metadata, wanted, signal) {
-    for (const [key, entry] of wanted.set) if (key.startsWith('node/')) delete (entry as NodeEntry).canTransact
-    return change.call(this, wanted, signal)
-  })
-  await restart().finally(() => spy.mockRestore())
-  const send = sendTo((await coordinator())!)
-  expect(await done(new Transactor(send).init())).toBe('NOT_COORDINATOR')
-  expect(await done(fetchOffset(send, 'g', TOPIC))).toBe(-1)
-  expect(linesWith('transactions need all nodes')).not.toEqual([])
-  expect(linesWith(STAGING_TOPIC)).toEqual([])
-  await restart()
-  expect(await done(new Transactor(sendTo((await coordinator())!)).init())).toBe('NONE')
 })

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import { type NodeMachine, thisMachine } from '#cluster/machine.js'
 import { Links } from '#cluster/net/links.js'
 import { PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
@@ -50,7 +51,14 @@ test.skipIf(!hasIPv6)(
 function linksOf(node: number, machine: NodeMachine = thisMachine, onGone: (node: number) => void = () => {}): Links {
   const links = new Links({
     machine,
-    hello: () => ({ version: PROTOCOL_VERSION, node, generation: 1, disk: String(node), cluster: 'c' }),
+    hello: () => ({
+      version: PROTOCOL_VERSION,
+      node,
+      generation: 1,
+      disk: String(node),
+      cluster: 'c',
+      features: KNOWN_FEATURES,
+    }),
     check: () => undefined,
     onMessage: () => {},
     answer: async () => null,

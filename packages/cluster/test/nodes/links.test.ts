@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { decodeError, encodeError } from '@walrus-log/core'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import { thisMachine } from '#cluster/machine.js'
 import { type NodeMethods, runNodeCall } from '#cluster/net/calls/node-calls.js'
 import { isOtherClusterError } from '#cluster/net/calls/single-call.js'
@@ -23,7 +24,7 @@ function linksOf(node: number, version = PROTOCOL_VERSION, check = (): LinkRefus
   const refusals: string[] = []
   const links = new Links({
     machine: thisMachine,
-    hello: () => ({ version, node, generation: 1, disk: String(node), cluster: 'c' }),
+    hello: () => ({ version, node, generation: 1, disk: String(node), cluster: 'c', features: KNOWN_FEATURES }),
     check,
     onMessage: (_from, message) => heard.push(message),
     answer: async () => null,

@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { expect, test } from 'vitest'
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import { thisMachine } from '#cluster/machine.js'
 import { Catalog, leaseKey, type NodeEntry, nodeKey, topicKey } from '#cluster/metadata/catalog.js'
 import { ClusterStarts } from '#cluster/metadata/cluster-starts.js'
@@ -126,7 +127,14 @@ test('a removal waits until enough other replicas have caught up', async () => {
 test('after a timeout, a call that changes the cluster reports an unknown outcome, and a query reports a retryable error', async () => {
   const links = new Links({
     machine: thisMachine,
-    hello: () => ({ version: PROTOCOL_VERSION, node: 1, generation: 1, disk: 'one', cluster: 'c' }),
+    hello: () => ({
+      version: PROTOCOL_VERSION,
+      node: 1,
+      generation: 1,
+      disk: 'one',
+      cluster: 'c',
+      features: KNOWN_FEATURES,
+    }),
     check: () => undefined,
     onMessage: () => {},
     answer: () => Promise.reject(new WalrusError('ASK_TIMEOUT', 'there is no Raft leader now; retry')),

@@ -52,17 +52,14 @@ const contentOf = (disk: WorldNode['disk'], file: string): string =>
   Buffer.from(readWholeFile(disk, file, 2 ** 20)).toString()
 const identityOf = ({ disk, id }: WorldNode): string => contentOf(disk, `/data/node-${id}/node.json`)
 
-test("a deleted topic's leases are pruned once no member runs an earlier release, and a rollback stays possible", async () => {
-  const { world, write, keysWith, deleteTopic, rewrite } = await scene(100_000)
+test("a deleted topic's leases are pruned", async () => {
+  const { world, write, keysWith, deleteTopic } = await scene(100_000)
   await write(12)
-  await rewrite(world.nodes[2], { canPruneSinceMs: undefined })
+  expect(keysWith('lease/trips/').length).toBeGreaterThan(10)
   await deleteTopic()
   await world.pass(3000)
-  expect(keysWith('lease/trips/').length).toBeGreaterThan(10)
-  await rewrite(world.nodes[2], { canPruneSinceMs: 0 })
-  await world.pass(3000)
   expect(keysWith('trips/')).toEqual([])
-  expect(JSON.parse(identityOf(world.nodes[0])).excluded).toBe('')
+  expect(world.nodes[0].node!.parts.catalog.features).not.toContain('pruning')
 })
 
 test('a proposal made before pruning does not bring a lease back', async () => {
@@ -80,23 +77,17 @@ test('a proposal made before pruning does not bring a lease back', async () => {
   expect(keysWith('trips/')).toEqual([])
 })
 
-test('trimmed leases are pruned no sooner than a week after an upgrade, and an earlier release cannot start afterwards', async () => {
-  const { world, ask, write, keysWith, trim, rewrite } = await scene(3)
-  const [first] = world.nodes
-  await rewrite(first, { canPruneSinceMs: first.program!.machine.dateMs() })
+test('trimmed leases are pruned, and each node records that', async () => {
+  const { world, ask, write, keysWith, trim } = await scene(3)
   await write(30)
-  await trim(28)
-  await world.pass(5000)
   expect(keysWith('lease/trips/').length).toBeGreaterThan(25)
-  await rewrite(first, { canPruneSinceMs: 0 })
+  await trim(28)
   await world.pass(5000)
   expect(keysWith('lease/trips/').length).toBeLessThanOrEqual(LEASES_KEPT + 1)
   expect(keysWith('lease/trips/')).not.toContain(leaseKey('trips/0', 5))
   expect(await ask('GET trips')).toBe('OK 28')
   expect(await ask('FETCH trips 5 0')).toMatch(/^ERR .*are trimmed/)
-  for (const node of world.nodes) expect(JSON.parse(identityOf(node)).excluded).toMatch(/run the newer release/)
-  const earlier = { version: 5, node: 4, generation: 1, disk: 'a', cluster: '', wantsRoutes: true }
-  expect(first.node!.parts.membership.check(earlier)?.reason).toMatch(/\(pruning\); upgrade it/)
+  for (const node of world.nodes) expect(JSON.parse(identityOf(node)).features).toContain('pruning')
 })
 
 test("deleted topics' names are pruned, and stale requests do not reach a new topic with the same name", async () => {

@@ -1,8 +1,7 @@
 import { partitionOfKey } from '@walrus-log/actors'
 import { systemErrorCode, TopicStore } from '@walrus-log/core'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { restoreTopic } from '#cluster/backup/restore-topic.js'
-import { Metadata } from '#cluster/controller/metadata.js'
 import { loadTopic } from '../applications/restore.js'
 import { World } from '../world/world.js'
 import { ConnectedProgram } from './connected-program.js'
@@ -78,11 +77,11 @@ test('a read through an old topic handle returns the records of an added partiti
   expect((await done(one.read().next())).value).toMatchObject({ partition: 1 })
 })
 
-test('a group member that runs an earlier client version fails with TOPIC_MISMATCH once a partition is added', async () => {
+test('a group member that does not send its number of partitions fails with TOPIC_MISMATCH once a partition is added', async () => {
   const { admin, one, node, world, done, codeOf } = await scene()
   await done(one.consumer('first').lag())
   const coordinator = world.at(world.nodes[(await done(node.whereIs('__cursors'))).holders[0] - 1])
-  const { createdMs } = admin.config
+  const { createdAt: createdMs } = admin.config
   const member = { id: 1, group: 'g', topic: 'jobs', createdMs, from: 'start' as const, ends: null, released: [] }
   await done(coordinator.attend({ ...member, shares: null }))
   await done(admin.alter({ partitions: 2 }))
@@ -90,18 +89,9 @@ test('a group member that runs an earlier client version fails with TOPIC_MISMAT
   expect(await codeOf(coordinator.attend({ ...member, shares: [] }))).toBe('TOPIC_MISMATCH')
 })
 
-test('partitions cannot be added to the cursor topic, or to any topic while a node runs an earlier version', async () => {
-  const refreshes = vi.spyOn(Metadata.prototype, 'refresh')
-  onTestFinished(() => refreshes.mockRestore())
-  const { admin, node, done, codeOf } = await scene()
+test('partitions cannot be added to the cursor topic', async () => {
+  const { node, codeOf } = await scene()
   expect(await codeOf(node.alterTopic('__cursors', { partitions: 2 }, 0))).toBe('INVALID_ARGUMENT')
-  const metadata = refreshes.mock.contexts.at(-1) as Metadata
-  const { canAddPartitions: _can, ...older } = metadata.registers.get('node/3')!.value as Record<string, unknown>
-  await done(
-    metadata.change({ expected: [['node/3', metadata.registers.versionOf('node/3')]], set: [['node/3', older]] }),
-  )
-  await expect(done(admin.alter({ partitions: 2 }))).rejects.toThrow('upgrade or remove node 3')
-  expect(await done(admin.alter({ segmentEntries: 5 }))).toMatchObject({ partitions: 1, segmentEntries: 5 })
 })
 
 test('a node that was down gets its replica of an added partition', async () => {

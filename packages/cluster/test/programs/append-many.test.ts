@@ -30,28 +30,6 @@ test('batches for many partitions share one appendMany call, and a single batch 
   expect([calls('appendMany').length, calls('appendAll').length]).toEqual([1, 1])
 })
 
-test('a client falls back to appendAll when a node is rolled back, and uses appendMany again after the upgrade', async () => {
-  const { world, client, topic, appendToAll, done } = await scene()
-  let isOld = false
-  const calls = watchCalls((name) => (isOld && ['appendMany', 'leaders'].includes(name) ? 'unknown' : name))
-  const restart = async (asOld: boolean): Promise<void> => {
-    world.kill(world.nodes[0], false)
-    isOld = asOld
-    world.start(world.nodes[0])
-    await world.until('the node serves', () => world.serving.length === 1)
-    await world.pass(5000)
-  }
-  await done(appendToAll('new'))
-  await restart(true)
-  for (const value of ['old', 'still old']) await done(appendToAll(value))
-  expect(calls('appendMany')).toHaveLength(2)
-  await restart(false)
-  await done(appendToAll('new again'))
-  expect(calls('appendMany')).toHaveLength(3)
-  for (let partition = 0; partition < PARTITIONS; partition++)
-    expect(await done(client.read(topic, partition))).toEqual(['new', 'old', 'still old', 'new again'])
-})
-
 test('an append waits while writes are held for a backup, even if its batch shares an appendMany call', async () => {
   const { world, node, appendToAll, done } = await scene()
   await done(node.holdWrites(1, 5000))

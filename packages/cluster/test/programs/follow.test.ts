@@ -92,26 +92,6 @@ test('a reader does not reuse batches requested before it started, because a res
   expect(calls('read')).toHaveLength(2)
 })
 
-test('a client falls back to `ends` and `read` on a node of an earlier release, and retries `follow` later', async () => {
-  let isOld = true
-  const rename = (name: string): string => (isOld && name === 'follow' ? 'unknown' : name)
-  const { world, topic, elsewhere, calls, done } = await scene(1, 1, rename)
-  const values = follow(topic)
-  for (const value of numbered(5)) {
-    await world.pass(100)
-    await done(append(elsewhere, value))
-  }
-  await world.pass(100)
-  expect(values).toEqual(numbered(5))
-  expect(calls('follow')).toHaveLength(1)
-  isOld = false
-  await world.pass(70_000)
-  const reads = calls('read').length
-  await done(append(elsewhere, 'new'))
-  await world.pass(100)
-  expect([values.at(-1), calls('read').length]).toEqual(['new', reads])
-})
-
 test('a follow reply contains all new batches or none, and never more than 64 KiB', async () => {
   const { topic, node, key, done } = await scene()
   const producer = topic.producer()
@@ -149,7 +129,7 @@ test('a record that only the leader has is not returned', async () => {
 
 test("a thousand waiting follow calls all receive the new end offset, but their batches stay within the connection's byte limit", async () => {
   const { world, client, topic, elsewhere, done } = await scene()
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   const followed = Promise.all(Array.from({ length: 1000 }, () => client.destination.follow(place, 0, 65_536)))
   await world.pass(200)
   await done(append(elsewhere, 'x'.repeat(65_000)))
@@ -163,7 +143,7 @@ test("a thousand waiting follow calls all receive the new end offset, but their 
 test('the follow calls of a turn share a socket write, and so do their answers, which wait for no idle partition', async () => {
   const { world, client, topic, elsewhere, done } = await scene()
   const idle = await done(client.open('idle'))
-  const placeOf = ({ config }: Topic) => ({ topic: config.name, createdMs: config.createdMs, partition: 0 })
+  const placeOf = ({ config }: Topic) => ({ topic: config.name, createdMs: config.createdAt, partition: 0 })
   const held = { calls: 0, answers: 0 }
   const { write } = Duplex.prototype
   const spy = vi.spyOn(Duplex.prototype, 'write').mockImplementation(function (this: Duplex, ...args) {
@@ -192,7 +172,7 @@ test('a read that the leader never answers is retried at the next leader when th
   await world.moveAll(key, 1)
   const leaderNow = async () => (await done(world.at(leader).leaders([key])))[0]!.holder
   const old = world.nodes[(await leaderNow()) - 1]
-  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const place = { topic: 'jobs', createdMs: topic.config.createdAt, partition: 0 }
   await done(client.destination.ends(place))
   world.hangThread(old.program!.threads[0])
   let answers = 0

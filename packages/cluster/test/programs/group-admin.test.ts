@@ -44,7 +44,7 @@ async function scene() {
   const cutWorker = (isCut: boolean): void => {
     for (const link of links) world.net.cut[isCut ? 'add' : 'delete'](link)
   }
-  const key = { group: 'g', topic: 'jobs', createdMs: topic.config.createdMs }
+  const key = { group: 'g', topic: 'jobs', createdMs: topic.config.createdAt }
   return { world, operator, topic, consumer, done, coordinator, cutWorker, key }
 }
 
@@ -130,7 +130,7 @@ test('a node refuses invalid group changes that the library would never send', a
     [{ cursors: [cursor, cursor] }, 'INVALID_ARGUMENT'],
     [{ group: '__get' }, 'INVALID_ARGUMENT'],
     [{ group: 'a/b' }, 'INVALID_ARGUMENT'],
-    [{ group: 'entities', topic: 'cart.inbox', createdMs: inbox.config.createdMs }, 'INVALID_ARGUMENT'],
+    [{ group: 'entities', topic: 'cart.inbox', createdMs: inbox.config.createdAt }, 'INVALID_ARGUMENT'],
     [{ createdMs: 1 }, 'UNKNOWN_TOPIC'],
     [{ cursors: [] }, 'INVALID_ARGUMENT'],
     [{ pause }, 'INVALID_ARGUMENT'],
@@ -140,23 +140,5 @@ test('a node refuses invalid group changes that the library would never send', a
   for (const [change, code] of cases) {
     const changed = operator.destination.changeGroup({ ...key, cursors: [cursor], isWhole: false, ...change })
     await expect(done(changed)).rejects.toMatchObject({ code })
-  }
-})
-
-test('while a node runs an earlier version, a group can be reset, but not deleted, paused or resumed', async () => {
-  const { world, done, operator, topic, consumer, key } = await scene()
-  await done(consumer.commit())
-  await done(consumer.close())
-  const { metadata, catalog } = world.nodes[0].node!.parts
-  const { canDeleteGroups: _deletes, canPauseGroups: _pauses, ...older } = catalog.nodes.get(2)!
-  await done(
-    metadata.change({ expected: [['node/2', metadata.registers.versionOf('node/2')]], set: [['node/2', older]] }),
-  )
-  await done(topic.resetGroup('g', { to: 'start' }))
-  await expect(done(topic.deleteGroup('g'))).rejects.toThrow(/deleted groups .* upgrade or remove node 2$/)
-  for (const isPaused of [true, false]) {
-    const change = { ...key, cursors: [], isWhole: false, pause: { isPaused, generation: 0 } }
-    const changed = operator.destination.changeGroup(change)
-    await expect(done(changed)).rejects.toThrow(/paused groups .* upgrade or remove node 2$/)
   }
 })

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import { onTestFinished, vi } from 'vitest'
 import { pause } from '#cluster/machine.js'
 import { type NodeMethods, runNodeCall } from '#cluster/net/calls/node-calls.js'
@@ -13,7 +14,14 @@ import { addressOf, CLIENT_PORT, type World } from '../world/world.js'
 /** How long the main port takes to pass a call on to a thread. */
 export const HOP_MS = 100
 
-export const helloOf = (node: number): Hello => ({ ...VERSIONS, node, generation: 1, disk: 'd', cluster: 'c' })
+export const helloOf = (node: number): Hello => ({
+  ...VERSIONS,
+  node,
+  generation: 1,
+  disk: 'd',
+  cluster: 'c',
+  features: KNOWN_FEATURES,
+})
 
 /** The state shared by the stub nodes of a cluster, which has one topic, `t`. */
 export interface StubCluster {

@@ -9,13 +9,12 @@ import { below, randomOf, SEED } from '../../../core/test/support/random.js'
 const bytes = (...values: number[]) => new Uint8Array(values)
 const BATCH: RelayedBatch = {
   sender: 2 ** 52 - 1,
-  confirmed: [3, 2 ** 52],
   messages: [
     { call: 0, after: undefined, key: bytes(), value: bytes(1, 2), headers: undefined },
     { call: 2 ** 52 + 1, after: 0, key: bytes(3), value: bytes(4), headers: bytes(5, 6) },
   ],
 }
-const FIRST_MESSAGE_AT = 12 + 2 * 8
+const FIRST_MESSAGE_AT = 12
 
 /** A view with other bytes on both sides, as in a socket's buffer. */
 const embedded = (batch: Uint8Array): Uint8Array =>
@@ -25,6 +24,13 @@ test('a batch is decoded as it was encoded, anywhere in a buffer', () => {
   expect(decodeRelayedBatch(embedded(encodeRelayedBatch(BATCH)))).toEqual(BATCH)
 })
 
+test('the confirmations that 0.9.0 sends are skipped', () => {
+  const batch = Buffer.from(encodeRelayedBatch(BATCH))
+  batch.writeUInt32LE(2, 8)
+  const parts = [batch.subarray(0, FIRST_MESSAGE_AT), Buffer.alloc(2 * 8, 1), batch.subarray(FIRST_MESSAGE_AT)]
+  expect(decodeRelayedBatch(embedded(Buffer.concat(parts)))).toEqual(BATCH)
+})
+
 test('a batch that is cut is malformed, unless it ends before a message', () => {
   const whole = embedded(encodeRelayedBatch(BATCH))
   const accepted = [...whole.keys()].flatMap((end) => decodeRelayedBatch(whole.subarray(0, end)) ?? [])
@@ -32,7 +38,7 @@ test('a batch that is cut is malformed, unless it ends before a message', () => 
 })
 
 test.each([
-  ['count of confirmations', 8],
+  ['count of skipped numbers', 8],
   ['key length', FIRST_MESSAGE_AT + 16],
   ['value length', FIRST_MESSAGE_AT + 20],
   ['headers length', FIRST_MESSAGE_AT + 24],

@@ -181,7 +181,7 @@ describe('the relay', () => {
   const relayed = (...values: unknown[]): Uint8Array => {
     const head = { after: undefined, key: Buffer.from('a'), headers: undefined }
     const messages = values.map((value, call) => ({ ...head, call, value: new Uint8Array(pack(value, 'value')) }))
-    return encodeRelayedBatch({ sender: 1, confirmed: [7], messages })
+    return encodeRelayedBatch({ sender: 1, messages })
   }
   const sent = (caller: Caller, batch: Uint8Array) =>
     Promise.all(['send', 'leave'].map((op) => tried(caller, 'relay', 'k.answers/0', [op, 1, 1, batch])))

@@ -355,16 +355,6 @@ function clientOf(version: number, state: object) {
 
 const MIRRORED = { term: 'first', pid: 6, storeUrl: 's3://bucket/shop', isFenced: false }
 
-test('an owner of version 1 without a store is reported, and stored() rejects', async () => {
-  const unmirrored = { ...MIRRORED, term: 'second', pid: 7, storeUrl: undefined }
-  const mirror = new HostMirror(clientOf(1, unmirrored) as never, { declare() {} } as never)
-  const events: string[] = []
-  mirror.onEvent = ({ type }) => void events.push(type)
-  for (const state of [MIRRORED, unmirrored, unmirrored]) mirror.takeState(state as never)
-  expect(events).toEqual(['store-failed'])
-  await expect(mirror.stored(false)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'store' })
-})
-
 test('a restarted forwarding thread still knows that the host has kept the mirror', () => {
   const wasMirrored = new Int32Array(1)
   const [first, second] = [clientOf(2, MIRRORED), clientOf(2, MIRRORED)]

@@ -1,7 +1,6 @@
-import { FEATURES_OF_0_5, producerIdOf } from '@walrus-log/core'
-import { expect, onTestFinished, test } from 'vitest'
+import { producerIdOf } from '@walrus-log/core'
+import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { OWN_FEATURES } from '#cluster/metadata/features.js'
 import { encodeFence } from '#cluster/replication/producer-ids.js'
 import { batchOf } from '#cluster/replication/values.js'
 import { NAMED_PRODUCERS_MAX } from '../../../core/dist/limits.js'
@@ -54,12 +53,4 @@ test("the next leader refuses an evicted name's producers, and opens the name wi
   expect(await write({ id: producerIdOf('host-0'), epoch: 1 }, 0)).toBe('PRODUCER_FENCED')
   expect([await write(fenced, 0), await write(idle, 1)]).toEqual(['PRODUCER_FENCED', 'PRODUCER_FENCED'])
   expect([await write({ ...idle, epoch: idle.epoch + 1 }, 0), await write(latest, 0)]).toEqual(['stored', 'stored'])
-})
-
-test('no name is evicted while a node runs an earlier release', async () => {
-  const { features } = OWN_FEATURES
-  OWN_FEATURES.features = FEATURES_OF_0_5
-  onTestFinished(() => void Object.assign(OWN_FEATURES, { features }))
-  const { write, idle } = await crowdedCluster(1)
-  expect(await write(idle, 1)).toBe('stored')
 })

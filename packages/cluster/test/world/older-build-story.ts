@@ -1,4 +1,4 @@
-import { FEATURES_OF_0_4, missingFeatures, type RecordedFeature, systemErrorCode } from '@walrus-log/core'
+import { KNOWN_FEATURES, missingFeatures, type RecordedFeature, systemErrorCode } from '@walrus-log/core'
 import { Metadata } from '#cluster/controller/metadata.js'
 import { type NodeEntry, nodeKey } from '#cluster/metadata/catalog.js'
 import { useFeature } from '#cluster/node/features.js'
@@ -8,28 +8,29 @@ import { OUTAGES, oneOf, type Scene, start } from './events.js'
 import type { World, WorldNode } from './world.js'
 import { type Load, WorldStory } from './world-story.js'
 
+/** The last release has all features of this build, so these stand for the next ones to be added. */
 const NEWER_FEATURES: RecordedFeature[] = ['transactions', 'jobs', 'paused-groups']
+const OLDER_FEATURES = missingFeatures(KNOWN_FEATURES, NEWER_FEATURES)
 
 /**
- * Runs `body`, in which the nodes in `older` greet and register as 0.4.0 does. Unlike that release, they start whatever their `node.json`
- * says, as a node does that was down when a feature was first used.
+ * Runs `body`, in which the nodes in `older` greet and register with only these `features`. Unlike a real release, they start whatever their
+ * `node.json` says, as a node does that was down when a feature was first used.
  */
-export async function withOlderBuilds(body: (older: Set<number>) => Promise<void>): Promise<void> {
+export async function withOlderBuilds(
+  body: (older: Set<number>) => Promise<void>,
+  features: readonly string[] = OLDER_FEATURES,
+): Promise<void> {
   const older = new Set<number>()
   const { hello } = NodeMembership.prototype
   const { change } = Metadata.prototype
   NodeMembership.prototype.hello = function () {
     const own = hello.call(this)
-    const { features: _features, canPrune: _canPrune, ...rest } = own
-    return older.has(own.node) ? rest : own
+    return older.has(own.node) ? { ...own, features } : own
   }
   Metadata.prototype.change = function (wanted, signal) {
     const set = wanted.set.map(([key, value]): [string, unknown] => {
       if (value === null || ![...older].some((id) => key === nodeKey(id))) return [key, value]
-      const entry = { ...(value as NodeEntry) }
-      for (const field of ['features', 'canTransact', 'canScheduleJobs', 'canPauseGroups', 'canPruneSinceMs'] as const)
-        delete entry[field]
-      return [key, entry]
+      return [key, { ...(value as NodeEntry), features }]
     })
     return change.call(this, { ...wanted, set }, signal)
   }
@@ -41,10 +42,10 @@ export async function withOlderBuilds(body: (older: Set<number>) => Promise<void
   }
 }
 
-/** Whether the node's directory records a feature that 0.4.0 lacks. */
+/** Whether the node's directory records a feature that the older build lacks. */
 function hasNotedNewer({ id, disk }: WorldNode): boolean {
   const { features = [] } = disk.calmly(() => readIdentity(disk, `/data/node-${id}`))!
-  return missingFeatures(features, FEATURES_OF_0_4).length > 0
+  return missingFeatures(features, OLDER_FEATURES).length > 0
 }
 
 /**

@@ -1,7 +1,6 @@
-import { CURSOR_TOPIC, FEATURES_OF_0_5, type RecordedFeature, readWholeFile } from '@walrus-log/core'
+import { CURSOR_TOPIC, KNOWN_FEATURES, type RecordedFeature } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { topicKey } from '#cluster/metadata/catalog.js'
-import { featuresOfGreeting } from '#cluster/metadata/features.js'
+import { nodeKey, topicKey } from '#cluster/metadata/catalog.js'
 import { useFeature } from '#cluster/node/features.js'
 import { readIdentity, writeIdentity } from '#cluster/node/membership/identity.js'
 import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
@@ -76,24 +75,50 @@ test('a node ends when its cluster begins to use a feature of a later release, a
   expect(node.node).toBeUndefined()
 })
 
-test('node.json stops exactly the releases that lack a feature in use, by the note that they already check', () => {
+test('a node that is older than 0.9.0 is refused, and the other nodes say why', () =>
+  withOlderBuilds(
+    async (older) => {
+      const { world, lines, requireNew, requireWell } = await quietCluster(3)
+      const [first, , last] = world.nodes
+      older.add(last.id)
+      await restart(world, last)
+      expect(last.node).toBeUndefined()
+      expect(lines.join('\n')).toMatch(
+        /node 1: .*node 3 is older than walrus 0.9.0.*; upgrade all nodes to 0.9.0 first/,
+      )
+      await requireNew(first)
+
+      older.clear()
+      await restart(world, last)
+      await requireWell()
+    },
+    KNOWN_FEATURES.filter((name) => name !== 'buffers'),
+  ))
+
+test.each([
+  ['0.5.0', undefined],
+  ['0.8.0', KNOWN_FEATURES.filter((name) => name !== 'buffers')],
+])('the entry of a node that has been down since %s delays no feature', async (_, features) => {
+  const { world, statusAt } = await quietCluster(3)
+  const [first, , last] = world.nodes
+  world.kill(last, false)
+  await world.pass(5000)
+  const { catalog, metadata } = first.node!.parts
+  const [key, entry] = [nodeKey(last.id), { ...catalog.nodes.get(last.id), features }]
+  const change = metadata.change({ expected: [[key, metadata.registers.versionOf(key)]], set: [[key, entry]] })
+  expect(await world.settled('the entry is stored', change)).toBe(true)
+  await use(world, first, 'buffers')
+  expect(await statusAt(first)).toMatchObject({ features: ['buffers'] })
+})
+
+test.each([
+  "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again",
+  "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again",
+  "this node's cluster uses features that this release lacks; run the newer release again",
+])('a stored note for older releases does not exclude the node: %s', (excluded) => {
   const disk = new SimulatedDisk()
   disk.makeDirectory('/node')
   const identity = { node: 1, disk: 'a', cluster: 'c', isFounder: true, generation: 1, places: {}, excluded: '' }
-  const noteFor = (...features: string[]): string => {
-    writeIdentity(disk, '/node', { ...identity, features })
-    expect(readIdentity(disk, '/node')).toEqual({ ...identity, features })
-    return JSON.parse(Buffer.from(readWholeFile(disk, '/node/node.json')).toString()).excluded
-  }
-  expect(noteFor('scheduling')).toBe('')
-  // 0.5.0 starts in spite of this text, and of no other but the one for an object store.
-  expect(noteFor('scheduling', 'jobs')).toBe(
-    "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again",
-  )
-  expect(noteFor('jobs', 'teleports')).toMatch(/uses features that this release lacks/)
-})
-
-test('the greetings of 0.5.0 and 0.3.0 imply their features', () => {
-  expect(featuresOfGreeting({ wantsRoutes: true, canPrune: true })).toEqual(FEATURES_OF_0_5)
-  expect(featuresOfGreeting({})).toEqual([])
+  writeIdentity(disk, '/node', { ...identity, excluded })
+  expect(readIdentity(disk, '/node')).toEqual(identity)
 })

@@ -59,7 +59,7 @@ export function addRescue(cluster: Command, context: CommandContext, action: Com
 function planLines(
   topic: string,
   partition: number,
-  { node, end, acknowledged, silent, damaged, mayLoseOlder, outdated = [] }: RescueResult,
+  { node, end, acknowledged, silent, damaged, mayLoseOlder }: RescueResult,
   flag: string,
 ): string[] {
   const known =
@@ -72,18 +72,17 @@ function planLines(
   return [
     `The longest reachable replica of ${topic}/${partition} is on node ${node}, and ends at offset ${end}.`,
     `Continuing from it loses ${lost}.`,
-    ...(mayLoseOlder ? olderLossLines(topic, outdated) : []),
+    ...(mayLoseOlder ? olderLossLines(topic) : []),
     ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} still exist, start them instead.`] : []),
     ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be moved aside.`] : []),
     `Nothing was done. To proceed: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
   ]
 }
 
-function olderLossLines(topic: string, outdated: readonly number[]): string[] {
+function olderLossLines(topic: string): string[] {
   const lines = [
     `It may also lose older state: ${topic} was trimmed, and this replica may lack the records that replaced the trimmed ones.`,
   ]
-  if (outdated.length > 0) lines.push(`That may be avoidable: upgrade ${nodesText(outdated)}, and check again.`)
   if (topic === CURSOR_TOPIC)
     lines.push(
       "Groups may lose their cursors. For 7 days, a group without one begins at the start of its topic, even with from: 'end'.",

@@ -88,14 +88,6 @@ export function Failures({ queue: described, tenant }: { queue: Queue; tenant: s
   const { queue } = described
   const loaded = useFailures(described, tenant)
   const { value, error } = loaded
-  if (error?.code === 'UNKNOWN_MESSAGE')
-    return (
-      <Card title="By error">
-        <Note>
-          Jobs are not grouped, and are retried only one by one, while this queue's service runs walrus 0.7.0.
-        </Note>
-      </Card>
-    )
   return (
     <Card
       title="By error"

@@ -157,7 +157,7 @@ export function JobCharts({ queue }: { queue: string }): JSX.Element {
       <Await of={loaded}>
         {(history) =>
           history === null ? (
-            <Note>There is no history while only the files are read, or the queue's service runs walrus 0.8.0.</Note>
+            <Note>There is no history while only the files are read.</Note>
           ) : (
             <Charts history={history} span={span} />
           )

@@ -24,7 +24,7 @@ interface RunningJob {
   startedAt: number
   host: string | null
   pid: number | null
-  /** How long it has run. An application of 0.7.0 omits it. */
+  /** How long it has run. */
   seconds?: number
   /** Set if that is unusually long for its queue. */
   isOverlong?: true
@@ -162,18 +162,15 @@ export const QUEUE_OPERATIONS = {
   queue: operation(LOOK, { queue: text }, async ({ walrus, signal }, { queue }) =>
     describeQueue(walrus, await existingQueue(walrus, queue), signal),
   ),
-  /** Null for a read-only log, and for a service of 0.8.0 or earlier. */
+  /** Null for a read-only log. */
   jobHistory: operation(
     LOOK,
     { queue: text, spanMs: wholeUpTo(24 * HOUR_MS, HOUR_MS) },
     async ({ walrus, signal }, { queue, spanMs }): Promise<JobHistory | null> => {
       const { recent, nowMs } = await (await existingQueue(walrus, queue)).status({ signal, recentMs: spanMs })
-      return recent === undefined ? null : { ...recent, nowMs: nowMs! }
+      return recent === undefined ? null : { ...recent, nowMs }
     },
   ),
-  /** The commands of 0.7.0 call this. */
-  jobs: listJobs,
-  /** An application of 0.7.0 would refuse `tenant` and `after`. It does not know this name, so the caller reads the files instead. */
   jobPage: listJobs,
   /** Reads the error of every failed job, so it is too slow to poll. */
   failures: operation(LOOK, { queue: text, tenant: optionalText }, async ({ walrus, signal }, { queue, tenant }) =>
@@ -197,9 +194,7 @@ export const QUEUE_OPERATIONS = {
     async ({ walrus, signal }, { queue: name, pattern: group, variants, tenant, end, countedAt }) => {
       const queue = await existingQueue(walrus, name)
       return {
-        retried: await queue
-          .retryCounted({ group, variants, tenant }, end, countedAt, { signal })
-          .catch(explainOldService),
+        retried: await queue.retryCounted({ group, variants, tenant }, end, countedAt, { signal }),
       }
     },
   ),
@@ -208,7 +203,7 @@ export const QUEUE_OPERATIONS = {
     CHANGE,
     { queue: text, error: optionalText, tenant: optionalText },
     async ({ walrus, signal }, { queue, ...choice }) => ({
-      retried: await (await existingQueue(walrus, queue)).retryAll({ ...choice, signal }).catch(explainOldService),
+      retried: await (await existingQueue(walrus, queue)).retryAll({ ...choice, signal }),
     }),
   ),
   retryDelayedJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
@@ -263,15 +258,8 @@ async function existingQueue(walrus: Walrus, name: string): Promise<JobQueue> {
   }
 }
 
-function explainOldService(cause: unknown): never {
-  if (systemErrorCode(cause) !== 'UNKNOWN_MESSAGE') throw cause
-  const message =
-    "this queue's service runs walrus 0.7.0, which cannot group failed jobs or retry many at once; finish the deploy, or retry them one by one"
-  throw new WalrusError('UNKNOWN_MESSAGE', message, { cause })
-}
-
 async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: AbortSignal): Promise<QueueFailures> {
-  const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant }).catch(explainOldService)
+  const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant })
   return {
     count: groups.reduce((sum, { count }) => sum + count, others),
     groups: groups.map(({ group, variants, count, firstMs, lastMs, id, error }) => ({
@@ -290,7 +278,7 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
   const sumOf = (field: 'done' | 'failed' | 'retried'): number =>
     recent!.minutes.reduce((sum, minute) => sum + minute[field], 0)
   const usualSeconds = typeof usualMs === 'number' ? usualMs / 1000 : undefined
-  const seconds = oldest ? Math.max((nowMs ?? Date.now()) - oldest.startedMs, 0) / 1000 : 0
+  const seconds = oldest ? Math.max(nowMs - oldest.startedMs, 0) / 1000 : 0
   const secondsMax =
     usualSeconds === undefined
       ? OVERLONG_SECONDS_DEFAULT

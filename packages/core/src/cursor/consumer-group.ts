@@ -58,11 +58,11 @@ export interface Share extends HeldPartition {
   offset: number
   /** The cursor's marks for records that were handled out of order or have failed. */
   marks?: CursorMarks | undefined
-  /** The count of the partition's `DropTally`, which the member continues. Omitted if there is none, and by older nodes. */
+  /** The count of the partition's `DropTally`, which the member continues. Omitted if there is none. */
   dropped?: number | undefined
   /** The member must release the partition as soon as none of its records is in flight. */
   isRevoked: boolean
-  /** Set if the partition is revoked because the group is paused. The member must then start no more records. Older clients ignore this. */
+  /** Set if the partition is revoked because the group is paused. The member must then start no more records. */
   isPaused?: true
 }
 

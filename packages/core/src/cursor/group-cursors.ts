@@ -15,13 +15,13 @@ import { outputsOf } from './outputs.js'
 export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   /** How many consumers the group has now. */
   members: number
-  /** The partitions of each member. Omitted by older nodes. */
+  /** The partitions of each member. */
   assignments?: Assignment[] | undefined
-  /** Whether Kafka clients are the group's current or most recent readers of the topic. Omitted by older nodes. */
+  /** Whether Kafka clients are the group's current or most recent readers of the topic. */
   isKafka?: boolean
   /** While the group is paused, its members get no partitions. */
   isPaused?: boolean
-  /** Incremented with each pause and resume. Omitted if it is 0. Older nodes always omit it. */
+  /** Incremented with each pause and resume. Omitted if it is 0. */
   pauseGeneration?: number
   /** The topics that the group's transactions have appended to. Omitted if there are none. */
   outputs?: string[]
@@ -32,7 +32,7 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   })[]
 }
 
-/** Identifies the consumer that a member represents. Older clients and Kafka clients do not send it. */
+/** Identifies the consumer that a member represents. Kafka's clients do not send it, and other clients need not. */
 export interface MemberIdentity {
   /** The name of the host that the consumer runs on. */
   host?: string | undefined

@@ -10,12 +10,11 @@ import { loadProducers } from '#core/log/producers/producer-file.js'
 import { quarantinePartition } from '#core/log/recovery/quarantine-partition.js'
 import { removeTrimmed } from '#core/log/retention/trim.js'
 import { STATE_FILE, writeState } from '#core/log/state-file.js'
-import { KNOWN_FEATURES } from '#core/log/topics/features.js'
 import { findMissingPartitions, openKnownPartitions } from '#core/log/topics/known-partitions.js'
 import { maybeCommitStage, stageTopic, syncIfCommitted } from '#core/log/topics/topic-stage.js'
 import { newTopicConfig, TopicStore } from '#core/log/topics/topic-store.js'
 import type { WalOptions } from '#core/log/wal/wal.js'
-import { maybeBarEarlierReleases, WAL_FOLDER } from '#core/log/wal/wal-folder.js'
+import { WAL_FOLDER } from '#core/log/wal/wal-folder.js'
 import { replayWal } from '#core/log/wal/wal-replay.js'
 import { openWatermarks } from '#core/log/watermarks/watermarks.js'
 import { finishReplacement, finishReplacements } from '#core/segment/replace-segment.js'
@@ -201,24 +200,6 @@ it('a power failure keeps a new log, and a topic whose stage was committed', asy
       if (isDone || after.exists(PARTITION)) expect(new TopicStore(after, LOG).get('t0').createdMs).toBe(1)
     },
   )
-})
-
-it('a power failure keeps the file that bars earlier releases, even if the process that wrote it has died', () => {
-  for (let calls = 0, hasDied = true; hasDied; calls++) {
-    const disk = written()
-    const bar = () => maybeBarEarlierReleases(disk, LOG, KNOWN_FEATURES)
-    disk.callsLeft = calls
-    try {
-      bar()
-      hasDied = false
-    } catch (error) {
-      if (!disk.isDead) throw error
-    }
-    disk.restart()
-    checkPowerFailures(disk, bar, (after, isDone) => {
-      if (isDone) expect(after.list(path.join(LOG, WAL_FOLDER))).toContain('9999-0')
-    })
-  }
 })
 
 it("a power failure leaves a topic in a container's image either whole or deleted without a trace", () => {

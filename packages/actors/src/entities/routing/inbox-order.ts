@@ -15,8 +15,6 @@ export class InboxOrder {
 
   /** Returns false for a duplicate, or if the message's predecessor is missing. In the latter case the sender will resend both in order. */
   admits({ sender, call, after }: InboxHeaders): boolean {
-    // Earlier releases do not identify the sender, and append a message only once per epoch.
-    if (sender === undefined) return true
     const last = this.#last.get(sender) ?? this.#older?.get(sender) ?? -1
     if (call <= last || (after !== undefined && after > last)) return false
     this.#last.set(sender, call)

@@ -126,8 +126,6 @@ export class InboxRoute extends EntityRoute {
   /** Appends that have not settled. */
   #appending = 0
   #round: Round = 'open'
-  /** False while the shard runs an earlier release, which does not deduplicate inbox messages. */
-  #mayRepeat = true
 
   readonly #relay: EntityRelay | undefined
   #session: RelaySender | undefined
@@ -242,7 +240,7 @@ export class InboxRoute extends EntityRoute {
     if (call.isRecord && this.#maybeHandOver(call)) return
     const epoch = this.#epoch
     if (this.#phase === 'relay') return this.#relayCall(call)
-    if (this.#round === 'broken' || (call.sentIn === epoch && !this.#mayRepeat)) return
+    if (this.#round === 'broken') return
     const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
     // Set `after` to the preceding call only if other calls are still open.
     if (this.#sentLast !== undefined && this.#calls.size > 1) headers.after = this.#sentLast
@@ -305,7 +303,6 @@ export class InboxRoute extends EntityRoute {
     if (this.#logged === 0) {
       this.#follower.stop()
       this.#epoch = epoch
-      this.#mayRepeat = true
     }
     // If the epochs differ, an earlier shard may have answered in the log.
     if (epoch !== this.#epoch || this.#openBytes > RELAYED_BYTES_MAX) return this.#leaveRelay()
@@ -375,7 +372,7 @@ export class InboxRoute extends EntityRoute {
       call.appends--
       return this.#deny(call, error)
     }
-    if (code === 'UNKNOWN_OUTCOME' && (this.#mayRepeat || epoch !== this.#epoch)) return
+    if (code === 'UNKNOWN_OUTCOME') return
     if (FINAL.test(code ?? '')) return this.kernel.asks.reject(call.ask, error)
     if (call.sentIn === epoch) call.sentIn = undefined
     // This error tells the caller that nothing was done, so report it only if the call was not delivered in any other way.
@@ -401,15 +398,15 @@ export class InboxRoute extends EntityRoute {
 
   /** The next shard may have the same epoch as the lost one, and needs the open calls all the same. */
   #onShortened(): void {
-    this.#onEpoch(-1, true)
+    this.#onEpoch(-1)
     for (const call of this.#calls.values()) call.handedIn = undefined
   }
 
   #onAnswer(record: StoredRecord): void {
-    const { epoch, call: number, isRefusal, dedups } = (record.headers ?? {}) as Partial<AnswerHeaders>
+    const { epoch, call: number, isRefusal } = (record.headers ?? {}) as Partial<AnswerHeaders>
     // A lower epoch is also a new one, because epochs are offsets in the answers topic and decrease if a rescue truncates it.
     if (epoch !== undefined && epoch !== this.#epoch) {
-      this.#onEpoch(epoch, dedups === true)
+      this.#onEpoch(epoch)
       this.#beginRound()
       if (this.#calls.size > 0) this.#maybeJoin()
     }
@@ -418,12 +415,11 @@ export class InboxRoute extends EntityRoute {
   }
 
   /** A session belongs to an earlier shard, or may. */
-  #onEpoch(epoch: number, mayRepeat: boolean): void {
+  #onEpoch(epoch: number): void {
     if (this.#phase === 'relay') for (const call of this.#calls.values()) this.#noteLogged(call)
     this.#closeSession()
     this.#joinAtMs = 0
     this.#epoch = epoch
-    this.#mayRepeat = mayRepeat
   }
 
   // The end of calls

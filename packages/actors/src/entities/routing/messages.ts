@@ -19,8 +19,7 @@
 // While the shard serves at a relay (`log/forward/protocol/relay.ts`), the same messages and answers take that way instead:
 //
 //   9. A sender uses one way at a time, and sends all its unanswered messages again when it changes ways. Step 6 keeps them in order.
-//  10. The shard appends each answer too, but usually relays it without waiting for that. A sender confirms its answers only for a shard of
-//      0.7.0, which appends those that stay unconfirmed for a second.
+//  10. The shard appends each answer too, but usually relays it without waiting for that.
 //  11. A sender whose session ends reads the answers from where the relay last saw them end. It takes an epoch from the relay only while
 //      none of its messages may be answered in the log, so step 4 still holds.
 //  12. If a message stored no event, the relay checks that the shard is not fenced before it passes the answer on.
@@ -38,7 +37,7 @@ export type MessageOutcomes = unknown[]
 
 export const BATCH_METHOD = 'take'
 
-/** Optional metadata of a message. In the inbox these are headers, which a shard of an earlier release ignores. */
+/** Optional metadata of a message. In the inbox these are headers. */
 export type MessageOrigin = Partial<TraceHeaders> & {
   /** The token of the command that is waiting for the message's answer (`deadlocks.ts`). */
   readonly waiter?: string
@@ -58,7 +57,7 @@ export interface OutgoingMessage {
 export type InboxHeaders = MessageOrigin & {
   epoch: number
   call: number
-  sender?: number
+  sender: number
   /** The `call` that must be accepted before this one. */
   after?: number | undefined
   /** Set if an entity sent the message. */

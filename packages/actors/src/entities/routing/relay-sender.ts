@@ -13,8 +13,6 @@ import type { Kernel } from '../../system/kernel/kernel.js'
 import type { RelayedAnswers } from './messages.js'
 import { RelaySession } from './relay-session.js'
 
-/** How long a confirmation waits for a message to travel with. Only a shard of 0.7.0 reads confirmations. */
-const CONFIRM_MS = 20
 /** A batch of this size is sent before its turn ends. */
 const BATCH_BYTES_FULL = 64 * 1024
 /** A relay replies at least once a second. Checks are counted, so that a blocked thread does not blame the relay. */
@@ -46,8 +44,6 @@ export class RelaySender {
   readonly #keepAlive = new KeepAlive()
   #messages: RelayedMessage[] = []
   #bytes = 0
-  #confirmed: number[] = []
-  #confirming: Alarm | undefined
   #checking: Alarm
   #silentChecks = 0
 
@@ -67,35 +63,23 @@ export class RelaySender {
   }
 
   readonly #onReply = (parcels: Parcel[], epoch: number, answersEnd: number): void => {
-    const { kernel, onJoined, onAnswer } = this.#options
+    const { onJoined, onAnswer } = this.#options
     this.#silentChecks = 0
     for (const [, bytes] of parcels) {
       const answers = unpack(bytes!) as RelayedAnswers
-      for (let at = 0; at < answers.length; at += 3) {
-        this.#confirmed.push(answers[at] as number)
+      for (let at = 0; at < answers.length; at += 3)
         onAnswer(answers[at] as number, answers[at + 1] as boolean, answers[at + 2] as Uint8Array)
-      }
     }
     this.answersEnd = answersEnd
     if (this.epoch < 0) {
       this.epoch = epoch
       onJoined()
     }
-    if (this.#session.isOver) return
     if (this.#session.polls === 0) this.#flush()
-    else if (this.#confirmed.length > 0)
-      this.#confirming ??= kernel.setAlarm(CONFIRM_MS, () => {
-        this.#confirming = undefined
-        this.#flushAny()
-      })
-  }
-
-  get #hasMail(): boolean {
-    return this.#messages.length + this.#confirmed.length > 0
   }
 
   readonly #flushAny = (): void => {
-    if (this.#hasMail) this.#flush()
+    if (this.#messages.length > 0) this.#flush()
   }
 
   #flush(): void {
@@ -109,13 +93,8 @@ export class RelaySender {
   }
 
   #takeBatch(): Uint8Array | null {
-    if (!this.#hasMail) return null
-    const bytes = encodeRelayedBatch({
-      sender: this.#options.sender,
-      confirmed: this.#confirmed,
-      messages: this.#messages,
-    })
-    this.#confirmed = []
+    if (this.#messages.length === 0) return null
+    const bytes = encodeRelayedBatch({ sender: this.#options.sender, messages: this.#messages })
     this.#messages = []
     this.#bytes = 0
     return bytes
@@ -126,13 +105,12 @@ export class RelaySender {
     else this.#checking = this.#options.kernel.setAlarm(CHECK_MS, this.#check)
   }
 
-  /** Confirms the last answers, and drops the messages that have not been sent. */
+  /** Drops the messages that have not been sent. */
   close(): void {
     const session = this.#session
     this.#checking.cancel()
-    this.#confirming?.cancel()
     this.#keepAlive.close()
     this.#messages = []
-    if (!session.isOver) session.end(['leave', session.id, session.sequence, this.#takeBatch()])
+    if (!session.isOver) session.end(['leave', session.id, session.sequence, null])
   }
 }

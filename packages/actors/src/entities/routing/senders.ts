@@ -1,4 +1,4 @@
-import { FailureWarnings, invalidOption, WalrusError } from '@walrus-log/core'
+import { FailureWarnings, invalidOption } from '@walrus-log/core'
 import { isInEntity } from '../../journal/tracing.js'
 import type { Topic } from '../../log/topic.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
@@ -49,25 +49,12 @@ export class Senders implements Entities<object> {
 
   async delete(key: string, options: AskOptions = NO_OPTIONS): Promise<void> {
     checkNames('delete', options, ASK_OPTIONS)
-    await this.#askShard(key, DELETE_METHOD, [], options, 'delete it')
+    await this.get(key).request(DELETE_METHOD, [], undefined, checkAskOptions(options))
   }
 
   /** See `StoredEntities.runReminder`. */
   async runReminder(key: string, name: string, options: AskOptions): Promise<boolean> {
-    return (await this.#askShard(key, RUN_METHOD, [name], options, 'run a reminder on request')) as boolean
-  }
-
-  async #askShard(key: string, method: string, args: unknown[], options: AskOptions, what: string): Promise<unknown> {
-    try {
-      return await this.get(key).request(method, args, undefined, checkAskOptions(options))
-    } catch (cause) {
-      if ((cause as Partial<WalrusError> | undefined)?.code !== 'UNKNOWN_MESSAGE') throw cause
-      throw new WalrusError(
-        'UNKNOWN_MESSAGE',
-        `the process that runs this entity has an earlier release, which cannot ${what}; upgrade every process that runs this entity type`,
-        { cause },
-      )
-    }
+    return (await this.get(key).request(RUN_METHOD, [name], undefined, checkAskOptions(options))) as boolean
   }
 
   subscribe<Value>(topic: Topic<Value>, options: EntitySubscribeOptions): Subscription<Value> {

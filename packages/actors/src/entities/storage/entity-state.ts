@@ -43,7 +43,7 @@ export type AnswerHeaders = {
   call?: number | undefined
   /** Set if the value is an error. */
   isRefusal?: true | undefined
-  /** Set if the shard deduplicates the inbox, so that senders may append a message again. Earlier releases do not deduplicate. */
+  /** Written only for senders of 0.9.0, which otherwise never repeat a failed append. */
   dedups?: true | undefined
 }
 

@@ -27,7 +27,7 @@ export class EarlyThreads {
    * Starts the threads that the options, which are not validated yet, call for. The sync thread starts here only if it gets a core of its
    * own. Otherwise it would delay the other two, and a small first append does not need it.
    */
-  maybeStart(options: LogOptions, cores = usableCores()): void {
+  maybeStart(options: Omit<LogOptions, 'recovery'>, cores = usableCores()): void {
     try {
       const { readOnly, writers, destination, store, fileSystem, shared } = options
       if (readOnly || writers === 'inline' || destination) return

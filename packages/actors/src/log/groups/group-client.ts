@@ -87,12 +87,7 @@ export class GroupClient {
 
   async #answer({ member, id, question }: Exclude<GroupNotice, number>): Promise<void> {
     const answer = (await this.#members.get(member)?.answer?.(question)) ?? 'nothing'
-    const { control } = this.#client
-    await control.answerQuestion({ member, id, answer }).catch((error) => {
-      if (typeof answer === 'string' || !answer.some(({ isAlone }) => isAlone)) throw error
-      // Older nodes refuse a field that they do not know.
-      return control.answerQuestion({ member, id, answer: answer.map(({ isAlone: _isAlone, ...known }) => known) })
-    })
+    await this.#client.control.answerQuestion({ member, id, answer })
   }
 
   async #link(): Promise<void> {

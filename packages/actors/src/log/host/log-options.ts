@@ -85,16 +85,13 @@ export type LogOptions = {
 
 /**
  * How opening a log handles damage. `'strict'` truncates only a torn tail, and rejects other damage with `SEGMENT_CORRUPT`. `'truncate'`
- * truncates at the first damage. `'skip'` keeps all intact records and reports gaps. `'tail'` is a deprecated name for `'truncate'`.
+ * truncates at the first damage. `'skip'` keeps all intact records and reports gaps.
  */
-export type RecoveryMode = 'strict' | 'truncate' | 'skip' | 'tail'
+export type RecoveryMode = 'strict' | 'truncate' | 'skip'
 
 const recovery = z.later(() =>
   z.pipe(
-    z.known<RecoveryMode>(
-      (mode) => mode === 'strict' || mode === 'truncate' || mode === 'skip' || mode === 'tail',
-      '"strict", "truncate" or "skip"',
-    ),
+    z.enum(['strict', 'truncate', 'skip']),
     z.transform((mode) => (mode === 'truncate' ? 'tail' : mode)),
   ),
 )
@@ -151,7 +148,7 @@ export interface OwnedFiles {
   onFailed(error: Error): void
   /** Whether the process that made earlier requests to a queue is still alive. */
   isAlive(process: number): boolean
-  /** Called before the feature is recorded. Throws if a process lacks it, and otherwise keeps such processes out. */
+  /** Called before the feature is recorded. Throws if a process may lack it. */
   beginFeature(feature: SharedFeature): void
   /** Set if the host's processes have kept the log open with its store. */
   resumption?: { isLastResort: boolean } | undefined

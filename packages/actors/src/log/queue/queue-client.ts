@@ -147,7 +147,7 @@ export class QueueClient {
     this.#isFull = counts.reduce((sum, count) => sum + count) >= JOBS_MAX
   }
 
-  /** Call before the first use of what 0.7.0 would mishandle. Rejects with `UNKNOWN_MESSAGE` while a process or node runs that release. */
+  /** Records the feature `revised-jobs`. Call it before the first use. */
   useRevisions(): Promise<unknown> {
     this.#revising ??= this.ask({ op: 'useRevisions' }).then(
       () => {
@@ -162,7 +162,6 @@ export class QueueClient {
     return this.#revising
   }
 
-  /** Rejects with `UNKNOWN_MESSAGE` while a process or node runs 0.7.0, which would drop the state. */
   async save(operation: QueueOperation<'save'>): Promise<boolean> {
     if (!this.#maySave) await this.ask({ op: 'useSaves' })
     this.#maySave = true
@@ -204,7 +203,6 @@ export class QueueClient {
       const serviceMs = await this.ask({ op: 'clock' })
       this.skewMs = serviceMs - Math.min(Math.max(serviceMs, sentMs), Date.now())
     } catch (error) {
-      if (systemErrorCode(error) === 'UNKNOWN_MESSAGE') return
       this.#skewAtMs = Number.NEGATIVE_INFINITY
       throw error
     }

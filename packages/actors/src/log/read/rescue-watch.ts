@@ -1,4 +1,4 @@
-import { type History, isDivergence, systemErrorCode } from '@walrus-log/core'
+import { type History, isDivergence } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { replacedRecordsError } from '../forward/protocol/losses.js'
@@ -31,11 +31,8 @@ export class RescueWatch {
     throw replacedRecordsError(this.#topic.config.name, partition, lost.offset, offset)
   }
 
-  /** Fetches the partitions' histories. Returns an empty list if the node runs an earlier release, which keeps none. */
   #histories(): Promise<History[]> {
     const { config, partitions } = this.#topic
-    return this.#client.control
-      .histories({ topic: config.name, slot: partitions[0].slot })
-      .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? [] : Promise.reject(error)))
+    return this.#client.control.histories({ topic: config.name, slot: partitions[0].slot })
   }
 }

@@ -43,7 +43,7 @@ export interface Repeat {
   isTraced: boolean
 }
 
-/** A record to schedule. The optional fields need the call `scheduleJobs`, because earlier releases would ignore them. */
+/** A record to schedule. The optional fields need the call `scheduleJobs`, which records the feature `jobs`. */
 export interface ScheduleItem extends ScheduledRecord {
   /** Milliseconds since 1970. With `repeat.cron`, the earliest time for the first occurrence. */
   dueMs: number
@@ -89,15 +89,15 @@ export interface ScheduleRequest extends ScheduleTarget {
   items: ScheduleItem[]
   /** The ids of the records to cancel. */
   cancels: number[]
-  /** The epoch in which each id in `cancels` was issued, or null if the id has no epoch. Omitted by earlier releases. */
+  /** The epoch in which each id in `cancels` was issued, or null if the id has no epoch. Other clients may omit it. */
   cancelEpochs?: (number | null)[] | undefined
-  /** The ids in `cancels` as the application passed them. They take precedence, and are applied before `items`. Omitted by earlier releases. */
+  /** The ids in `cancels` as the application passed them. They take precedence, and are applied before `items`. Other clients may omit it. */
   cancelNames?: string[] | undefined
   /** The id of a record to append now. Such a request has no items, and its reply has an outcome if the record was pending. */
   run?: string | undefined
   /**
    * A recurring record to pause or resume. Such a request has no items. Its reply has one outcome, whose status is `'kept'` if there is no
-   * such record. Earlier releases ignore this field, and give no outcome.
+   * such record.
    */
   pause?: SchedulePause | undefined
 }
@@ -146,7 +146,7 @@ export type ItemOutcome = [index: number, status: ScheduleStatus, dueMs: number]
 export interface ScheduleReply {
   /** The items have consecutive ids. */
   firstId: number
-  /** The epoch of the schedule's log in which the ids were issued. A truncated log reuses ids in a new epoch. Omitted by earlier releases. */
+  /** The epoch of the schedule's log in which the ids were issued. A truncated log reuses ids in a new epoch. */
   epoch?: number
   /** For each id in `cancels`, whether the record was cancelled before it could be appended. */
   cancelled: boolean[]
@@ -160,7 +160,7 @@ export interface PendingQuery extends ScheduleTarget {
   limit: number
   /** Returns only the records with this key, or all records if null. */
   key: Uint8Array | null
-  /** Returns only recurring records. Earlier releases ignore this. */
+  /** Returns only recurring records. */
   recurring?: boolean | undefined
 }
 

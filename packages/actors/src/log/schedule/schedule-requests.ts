@@ -68,9 +68,7 @@ export async function listScheduled<Value>(
   signal?.throwIfAborted()
   const query = { topic, createdMs, limit, key: copyOf(encodeKey(key)), recurring }
   const reply = await unlessAborted(signal, client.control.scheduledRecords(query))
-  // A node of an earlier release has no recurring records, and lists the others.
-  const items = reply.items.filter(({ repeat }) => !recurring || repeat !== undefined)
-  const records = items.map(({ value: bytes, headers, repeat, dueMs, lastMs, ...item }) =>
+  const records = reply.items.map(({ value: bytes, headers, repeat, dueMs, lastMs, ...item }) =>
     withKeyTextAndValue({
       ...item,
       dueAt: dueMs,
@@ -232,9 +230,7 @@ export class ScheduleRequests implements OpenProducer {
     const gathered = this.#begin()
     gathered.pause = { id, isPaused }
     this.#gathering = undefined
-    const outcome = (await unlessAborted(signal, gathered.reply)).outcomes.get(0)
-    if (outcome !== undefined) return outcome[1] === 'replaced'
-    throw new WalrusError('UNKNOWN_MESSAGE', 'a node is too old to pause or resume a record; upgrade all nodes')
+    return (await unlessAborted(signal, gathered.reply)).outcomes.get(0)![1] === 'replaced'
   }
 
   /** Returns a request that has room for one more call. */
@@ -278,7 +274,7 @@ export class ScheduleRequests implements OpenProducer {
     this.#client.requireOpen()
     const { name: topic, createdMs } = this.#config
     const { items, cancelNames, run, pause } = gathered
-    // Nodes of earlier releases read only the parsed ids.
+    // 0.9.0 requires `cancels` beside `cancelNames`.
     const parsed = cancelNames.map(parseScheduleId)
     const cancels = { cancels: parsed.map(([id]) => id), cancelEpochs: parsed.map(([, epoch]) => epoch), cancelNames }
     const request = { topic, createdMs, client: this.#id, request: this.#requests++, items, ...cancels }

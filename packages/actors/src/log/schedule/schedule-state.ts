@@ -13,7 +13,7 @@ import type {
 
 /** How long receipts are kept. This must exceed the clients' retry period, or a retried request could be stored twice. */
 const RECEIPT_MS = 2 * REPEAT_MS_MAX
-/** This many receipts are kept regardless of their age. That protects clients of earlier releases, and guards against clock jumps. */
+/** This many receipts are kept regardless of their age. That guards against clock jumps. */
 const RECEIPTS_MIN = 10_000
 /** The limit on recent receipts, which must all fit into one checkpoint record. At this limit, new clients have to wait. */
 export const RECEIPTS_MAX = 100_000

@@ -90,7 +90,7 @@ export class ScheduleStore {
   #tailBytes = 0
   /** Whether a corrupt pending item at the start of the log blocks trimming. Trimming is retried after the next checkpoint. */
   #isTrimBlocked = false
-  /** Set once a replay has lost something. A checkpoint spares the next one that work and the report, and earlier releases the gap. */
+  /** Set once a replay has lost something. A checkpoint spares the next one that work and the report. */
   #hasLost = false
   /** Whether the last new items were refused for lack of disk space. */
   #isDiskFull = false

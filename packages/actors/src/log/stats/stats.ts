@@ -100,7 +100,7 @@ export interface QueueStats {
   blockedWorkers?: number | undefined
   /** Whether adds are refused, because the disk is full. A read-only log does not know. */
   isDiskFull?: boolean | undefined
-  /** The attempts that have ended, in all processes. Omitted while the queue's service runs 0.8.0 or earlier. */
+  /** The attempts that have ended, in all processes. */
   attempts?: AttemptStats | undefined
 }
 

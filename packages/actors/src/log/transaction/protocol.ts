@@ -197,8 +197,8 @@ export interface TransactionPort {
   readonly freeBytes?: FreeBytes
   /** Creates the topic if necessary. */
   openStaging(): Promise<StagingLog>
-  /** Records the feature `copied-transactions`. Resolves to false while a node lacks it. Omitted if no other release can read the log. */
-  allowCopies?(): Promise<boolean>
+  /** Records the feature `copied-transactions`. Omitted if no other release can read the log. */
+  allowCopies?(): Promise<void>
   openWriter(target: PartitionKey): Promise<PartitionProducer>
   /** The topic's settings. Undefined if it is internal, has definitely been deleted, or has no such partition. */
   configOf(target: PartitionKey): Promise<TopicConfig | undefined>

@@ -335,10 +335,11 @@ export class Staging {
     this.#isCopying = false
   }
 
-  /** 0.5.0 can lose a transaction whose values are out of order, so it must be kept out first. After a failure, the next trim asks again. */
+  /** Copies put a transaction's values out of order, so the feature is recorded first. After a failure, the next trim asks again. */
   async #mayCopy(): Promise<boolean> {
     try {
-      return ((await this.#port.allowCopies?.()) ?? true) && !this.#isClosed
+      await this.#port.allowCopies?.()
+      return !this.#isClosed
     } catch (error) {
       if (!this.#isClosed) this.#port.onFailed(`trimming ${STAGING_TOPIC}`, error as Error)
       return false

@@ -4,7 +4,7 @@
 import type { TargetedRecords } from '@walrus-log/actors/internal/log/transaction/protocol.js'
 import { isUint8Array, RECORD_HEADER_BYTES, TRANSACTION_BYTES_MAX, WalrusError } from '@walrus-log/core'
 
-/** This many fit in a message with the longest topic names. Version 0.5.0 understands only lists. */
+/** This many fit in a message with the longest topic names. */
 export const LISTED_BATCHES_MAX = 22_000
 const BATCHES_MAX = TRANSACTION_BYTES_MAX / RECORD_HEADER_BYTES
 /** About the memory of one batch's objects. */

@@ -39,11 +39,9 @@ export interface Hello extends Versions {
   start?: string
   /** The stamp on the node's disk when it started. See `node/membership/disk-stamp.ts`. */
   stamp?: number
-  /** The features that the sending node's release supports. Releases before 0.6.0 omit this. */
+  /** The features that the sending node's release supports. */
   features?: readonly string[]
-  /** The sender can read pruned metadata. 0.5.0 reads this instead of `features`. */
-  canPrune?: boolean
-  /** The sending node reads on while a client's polls of queues wait, up to `POLL_BYTES_MAX`. 0.7.0 stops at about 12,000 of them. */
+  /** Sent only for clients of 0.9.0, whose waits for results otherwise take turns. */
   readsPastPolls?: boolean
   /** The member that the sender expects at the address that it has dialled. */
   callee?: number
@@ -90,7 +88,7 @@ export interface LinkRefusal {
   isOtherCluster?: true
 }
 
-/** A node usually learns this from the other's greeting. A `RefusalMessage` has only these words for it, as in 0.7.0, so they must not change. */
+/** A node usually learns this from the other's greeting. A `RefusalMessage` has only these words for it, so they must not change. */
 export const OTHER_CLUSTER = 'belongs to another cluster'
 
 export interface RefusalMessage {
@@ -104,10 +102,8 @@ export type NodeAddresses = Record<number, { generation: number; host: string; p
 
 /** Incremented for each change that a node of the previous version cannot safely ignore. See "Changing the protocol" in CONTRIBUTING.md. */
 export const PROTOCOL_VERSION = 6
-/** The first version with the calls `relay` and `raftEnd`. */
-export const RELAY_VERSION = 6
 
-/** The versions that this build supports. They must include the newest version of the last release. */
+/** They must include the newest version of the last release. Versions 4 and 5 are for other clients: see docs/internals/protocol.md. */
 export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }
 
 /** The messages between nodes. Any of them may be lost; a caller that needs an answer retries. */

@@ -58,10 +58,8 @@ export async function rescue(
     .sort((one, other) => Number(other.isComplete) - Number(one.isComplete) || other.end - one.end)
   if (best === undefined) throw refused(`no reachable node has a usable replica of ${partition}; start more nodes`)
   const { node, isHolding, keptFrom, isComplete } = best
-  // A trim cannot be undone while a replica runs an earlier version, because that replica would apply the trim again.
-  const outdated = [...statuses].filter(([, status]) => status.keptFrom === undefined).map(([id]) => id)
   const trimmedBefore = catalog.trimmed(partition)
-  const canTakeBack = isCopied && !isHolding && keptFrom !== null && outdated.length === 0
+  const canTakeBack = isCopied && !isHolding && keptFrom !== null
   const trimmed = canTakeBack ? Math.min(keptFrom, trimmedBefore) : trimmedBefore
   // With a store, a journal or queue is trimmed only once all replicas have the copies. But the chosen replica may have lost its files since.
   const mayLackSnapshot = copiesForward(config.owner) && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
@@ -80,7 +78,7 @@ export async function rescue(
     // Unreachable replicas do not matter if the chosen one is the leader, because the leader has every committed record.
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),
-    ...(mayLoseOlder && { mayLoseOlder, outdated }),
+    ...(mayLoseOlder && { mayLoseOlder }),
   }
   const groups = isOwnTopic(topic) ? undefined : catalog.chains.get(CURSORS_PARTITION)?.at(-1)
   if (groups !== undefined) await requireCursors(groups, options)

@@ -192,7 +192,7 @@ export class TopicAdminApi implements Part {
     return minOf(newest.copies.map((node) => status.next - (lags.get(node) ?? status.next)))
   }
 
-  /** `by` is undefined for a client of an earlier version, which does not send its role. */
+  /** `by` is undefined for the call `trim`, by which other clients name no role. */
   async #requireSafeTrim(partition: string, before: number, by: TrimInitiator | undefined): Promise<void> {
     const { topic } = partitionOf(partition)
     const { catalog, owners } = this.#options
@@ -200,7 +200,7 @@ export class TopicAdminApi implements Part {
       throw refused(`${topic} is the cluster's own topic, and is trimmed automatically; choose another topic`)
     const isUnmarked = catalog.topics.get(topic)?.settings?.owner === undefined
     const known = owners.known(topic)
-    // An older client is assumed to be the owner, unless the topic is marked as a journal or a state topic. Only newer owners mark topics.
+    // A client without a role is assumed to be the owner, unless the topic is marked as a journal or a state topic.
     const mayBeOwner = by === 'owner' || (by === undefined && (isUnmarked || known === 'answers' || known === 'inbox'))
     // Owners never trim a state topic, and a queue's service is no client.
     if (mayBeOwner && known !== 'states' && known !== 'queue') return

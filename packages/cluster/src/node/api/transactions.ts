@@ -16,7 +16,6 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
-import { featureRefusal } from '../../metadata/features.js'
 import { useFeature } from '../features.js'
 import type { PartDependencies } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
@@ -70,15 +69,13 @@ export class NodeTransactionPort implements TransactionPort {
     return this.#options.topics.refresh(this.#options.majority.signal)
   }
 
-  /** Records that the cluster uses transactions, and creates their topic. An older node, as coordinator, would never apply committed ones. */
+  /** Records that the cluster uses transactions, and creates their topic. */
   enable(): Promise<void> {
     return useFeature(this.#options, 'transactions')
   }
 
-  async allowCopies(): Promise<boolean> {
-    if (featureRefusal(this.#options.catalog, 'copied-transactions') !== undefined) return false
-    await useFeature(this.#options, 'copied-transactions')
-    return true
+  allowCopies(): Promise<void> {
+    return useFeature(this.#options, 'copied-transactions')
   }
 
   async configOf({ topic, createdMs, partition }: PartitionKey): Promise<TopicConfig | undefined> {

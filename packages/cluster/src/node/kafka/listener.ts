@@ -6,7 +6,6 @@ import { type StartedHandlers, startHandlers } from '@walrus-log/kafka/internal/
 import { KafkaServer } from '@walrus-log/kafka/internal/server/server.js'
 import type { Handlers } from '@walrus-log/kafka/internal/wire/index.js'
 import type { NodeEntry } from '../../metadata/catalog.js'
-import { featureRefusal } from '../../metadata/features.js'
 import { type AdmissionReport, type AdmittedConnection, ConnectionAdmission } from '../../net/access/admission.js'
 import { type OpenPort, openPort } from '../../net/open-port.js'
 import type { Address } from '../../net/wire/messages.js'
@@ -134,11 +133,9 @@ export class KafkaListener {
     const { id, generation, catalog } = this.#node
     const { nodes } = catalog
     if (!keys.some((key) => key.startsWith('node/')) || nodes.get(id)?.generation !== generation) return
-    const older = featureRefusal(catalog, 'kafka')
-    this.#isServing = older === undefined
-    if (!this.#isServing) for (const socket of this.#sockets) socket.destroy()
+    this.#isServing = true
     this.#releaseEarly((tcp) => this.#accept(tcp))
-    const warning = older ?? portWarning(nodes)
+    const warning = portWarning(nodes)
     if (warning === this.#warning) return
     this.#warning = warning
     const message = warning ?? "all nodes serve Kafka's clients"

@@ -142,8 +142,8 @@ export class FailureDetector {
   updateViews(): void {
     const { catalog, onViews } = this.#options
     const views = [...catalog.nodes].map(([id, entry]): [number, NodeView] => {
-      const { generation, isLeaving, isDraining, zone, canBalance } = entry
-      const isBalanced = canBalance && catalog.isBalancing
+      const { generation, isLeaving, isDraining, zone } = entry
+      const isBalanced = catalog.isBalancing
       return [
         id,
         { generation, isAlive: this.isAlive(id), isLeaving, isDraining, zone, isBalanced, hears: this.#contactsOf(id) },

@@ -1,14 +1,5 @@
 import path from 'node:path'
-import {
-  FEATURES_OF_0_4,
-  FEATURES_OF_0_5,
-  type FileSystem,
-  missingFeatures,
-  publishFile,
-  readWholeFile,
-  TopicStore,
-  WalrusError,
-} from '@walrus-log/core'
+import { type FileSystem, missingFeatures, publishFile, readWholeFile, TopicStore, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import type { SecurityNote } from '../../metadata/catalog.js'
 import type { NodeAddresses } from '../../net/wire/messages.js'
@@ -52,20 +43,12 @@ export interface NodeStoreNote {
   isActive: boolean
 }
 
-/** Stored as `excluded` while a store is active. An earlier release prints it and exits, instead of treating the store's records as lost. */
-const NO_ROLLBACK =
-  "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again"
-/** Like `NO_ROLLBACK`, for all features of 0.5.0. This exact text is the only one that stops 0.4.0 and does not stop 0.5.0. */
-const NO_ROLLBACK_TO_0_4 =
-  "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
-/** Like `NO_ROLLBACK`, for later features. Releases from 0.6.0 on ignore this text, and check `features`. */
-const NO_ROLLBACK_TO_0_5 = "this node's cluster uses features that this release lacks; run the newer release again"
-
-function rollbackNote({ features = [], store }: NodeIdentity): string {
-  if (missingFeatures(features, FEATURES_OF_0_5).length > 0) return NO_ROLLBACK_TO_0_5
-  if (missingFeatures(features, FEATURES_OF_0_4).length > 0) return NO_ROLLBACK_TO_0_4
-  return store?.isActive ? NO_ROLLBACK : ''
-}
+/** Releases up to 0.9.0 stored these texts as `excluded`, to stop yet older ones. They exclude nothing. */
+const ROLLBACK_NOTES = [
+  "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again",
+  "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again",
+  "this node's cluster uses features that this release lacks; run the newer release again",
+]
 
 /** Returns a fatal error if this release lacks any of the features that the node's cluster uses. */
 export function featureError(used: Iterable<string>): WalrusError | undefined {
@@ -113,8 +96,7 @@ function newIdentity({ fs, randomBytes }: Machine, directory: string, node: numb
 }
 
 export function writeIdentity(fs: FileSystem, directory: string, identity: NodeIdentity): void {
-  const excluded = identity.excluded || rollbackNote(identity)
-  publishFile(fs, directory, IDENTITY_FILE, Buffer.from(`${JSON.stringify({ ...identity, excluded })}\n`))
+  publishFile(fs, directory, IDENTITY_FILE, Buffer.from(`${JSON.stringify(identity)}\n`))
 }
 
 export function readIdentity(fs: FileSystem, directory: string): NodeIdentity | undefined {
@@ -146,7 +128,7 @@ export function readIdentity(fs: FileSystem, directory: string): NodeIdentity | 
         isFounder: isFounder === true,
         generation,
         places,
-        excluded: [NO_ROLLBACK, NO_ROLLBACK_TO_0_4, NO_ROLLBACK_TO_0_5].includes(excluded) ? '' : excluded,
+        excluded: ROLLBACK_NOTES.includes(excluded) ? '' : excluded,
         ...(store && { store }),
         ...(Number.isSafeInteger(stamp) && { stamp: stamp! }),
         ...(Array.isArray(features) && { features }),

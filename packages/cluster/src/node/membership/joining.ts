@@ -225,10 +225,8 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
   const { host: clientHost, port: clientPort } = options.clientAdvertise ?? reachable
   const entry: NodeEntry = { ...own, clientHost, clientPort, disk, generation, isLeaving: false, isDraining: false }
   Object.assign(entry, OWN_FEATURES)
-  entry.canBalance = true
   if (options.zone !== undefined) entry.zone = options.zone
   if (store !== undefined) entry.store = store.id
-  entry.canRaiseEpochs = true
   if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.port }
   await security.refresh()
   if (membership.mismatch !== undefined) throw membership.mismatch
@@ -244,7 +242,6 @@ export async function register(node: RegisterOptions, listener: Address, kafka: 
     if (membership.isExcluded()) return
     const before = catalog.nodes.get(options.nodeId)
     const isDraining = before?.isDraining ?? false
-    entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
     const { fields, expected } = securing.registration()
     const cursorsLease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number
     // This incarnation may already be registered, by an earlier attempt whose answer was lost.

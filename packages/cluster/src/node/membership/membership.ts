@@ -3,7 +3,6 @@
 import { isDeepEqual, KNOWN_FEATURES, missingFeatures, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
-import { featuresOfGreeting } from '../../metadata/features.js'
 import { nameOf } from '../../net/addresses.js'
 import { type Address, type Hello, type LinkRefusal, OTHER_CLUSTER, VERSIONS } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, hasSecret } from '../options.js'
@@ -97,7 +96,6 @@ export class NodeMembership {
       disk,
       cluster,
       features: KNOWN_FEATURES,
-      canPrune: true,
       ...this.#began,
       ...(this.at && { at: this.at }),
       ...(security && { security }),
@@ -131,7 +129,7 @@ export class NodeMembership {
     // CLI commands identify themselves as node 0.
     if (node === 0) return undefined
     const used = new Set([...(this.#identity.features ?? []), ...(this.catalog?.features ?? [])])
-    const missing = missingFeatures(used, featuresOfGreeting(hello)).sort()
+    const missing = missingFeatures(used, hello.features ?? []).sort()
     this.outdated.delete(node)
     if (missing.length === 0) return undefined
     if (this.catalog?.nodes.has(node)) this.outdated.set(node, missing)

@@ -8,7 +8,6 @@
 // case, the answer is a refresh.
 
 import type { Timer } from '@walrus-log/core'
-import { RELAY_VERSION } from '../../net/wire/messages.js'
 import type { PartDependencies } from '../part.js'
 
 /** How long the voters have before a refresh starts beside their round. */
@@ -65,7 +64,7 @@ export class QuorumRead {
     const { index, voters } = this.#settled ?? { index: -1, voters: [] }
     if (this.#end() !== index) return refresh()
     const needed = (voters.length >> 1) + 1 - Number(voters.includes(node))
-    const others = voters.filter((id) => id !== node && links.versionOf(id) >= RELAY_VERSION).slice(0, needed)
+    const others = voters.filter((id) => id !== node && links.isConnected(id)).slice(0, needed)
     if (others.length < needed) return refresh()
     if (needed === 0) return resolve()
     const silent = new Set(others)

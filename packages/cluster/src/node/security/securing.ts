@@ -3,7 +3,7 @@
 // Invariant: the note's version never decreases. A starting node replays old states of the register, so it follows the register only after
 // its first refresh. Until then it learns the mode from the greetings of TLS peers.
 
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import { pause } from '../../machine.js'
 import { type NodeEntry, nodeKey, SECURITY_KEY, type SecurityNote } from '../../metadata/catalog.js'
 import type { AdmissionReport } from '../../net/access/admission.js'
@@ -199,8 +199,7 @@ export class Securing implements Part {
       if (!peers.isAlive(node)) return false
       const isSecured = await this.#statusOf(node).then(
         (status) => status.isSecured,
-        // A node of an earlier version does not know this call, and counts as not secured.
-        (error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? false : undefined),
+        () => undefined,
       )
       if (isSecured === isSecure) return true
     }

@@ -103,7 +103,7 @@ class DataThread {
     const patient = this.#args.main.tell.with({ onFull: 'wait' })
     return {
       send: (partition, node, message) => {
-        // Stop sending if the main thread hangs. Earlier versions treat any message as a sign of life, and would never fail over.
+        // Stop sending if the main thread hangs.
         if (this.#machine.nowMs() - this.#updateMs < FAILURE_TIMEOUT_MS)
           this.#links.send(node, { to: 'copy', partition, message })
       },

@@ -132,7 +132,7 @@ export class DataThreads implements Part {
     this.#probe(thread)
   }
 
-  /** Tests whether the thread's port is reachable by announcing it, which makes the other nodes dial it. Earlier versions ignore this. */
+  /** Tests whether the thread's port is reachable by announcing it, which makes the other nodes dial it. */
   #probe(thread: RemoteThread): void {
     const { links } = this.#options
     if (thread.isReached || thread.raftRoute === undefined) return
@@ -312,7 +312,7 @@ export class DataThreads implements Part {
     return [statusOf(main, this.#mainLoad.load), ...others.sort((one, other) => one.thread - other.thread)]
   }
 
-  /** Adds each node's threads. A node that does not answer, or runs an earlier version, is shown without them. */
+  /** Adds each node's threads. A node that does not answer is shown without them. */
   async addTo(pending: Promise<ClusterStatus>): Promise<ClusterStatus> {
     const { catalog, links, peers } = this.#options
     const threadsOf = async (id: number) =>

@@ -162,7 +162,7 @@ export class StoreBinding {
       })
   }
 
-  /** From now on the node starts only with this store, and earlier releases cannot start in its folder. */
+  /** From now on the node starts only with this store. */
   #noteActive(catalog: Catalog): void {
     const { store } = this.#membership.identity
     if (store === undefined || store.isActive || catalog.store?.id !== store.id) return

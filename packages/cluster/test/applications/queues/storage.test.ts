@@ -7,7 +7,6 @@ import { batchOf } from '#cluster/replication/values.js'
 import { numbers } from '../../support/numbers.js'
 import { Client } from '../../world/clients.js'
 import { start } from '../../world/events.js'
-import { withOlderBuilds } from '../../world/older-build-story.js'
 import { adoptBackup, Backups } from '../backups.js'
 import { QUEUE, QueueScene, queueStory } from './scene.js'
 
@@ -155,14 +154,4 @@ test('the text protocol adds jobs, and reads no entries', () =>
     await scene.world.pass(500)
     expect(await scene.with((jobs) => jobs.list('done'))).toMatchObject([{ result: 'input' }])
     expect([await ask(`GET ${QUEUE}`), await ask(`GET ${QUEUE}`)]).toEqual(['OK "input"', 'EMPTY'])
-  }))
-
-test('no queue is created while a node lacks the feature', () =>
-  withOlderBuilds((older) => {
-    older.add(2)
-    return queueStory(2, async (scene) => {
-      const message = expect.stringMatching(/queues need all nodes to run .*; upgrade or remove node 2$/)
-      await expect(scene.add('a')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE', message })
-      expect(scene.world.nodes[0].node!.parts.catalog.topics.has(QUEUE)).toBe(false)
-    })
   }))

@@ -1,7 +1,5 @@
-import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { QUEUE_POLL_MS } from '#cluster/net/calls/node-calls.js'
-import { Links } from '#cluster/net/links.js'
 import { numbers } from '../../support/numbers.js'
 import { start } from '../../world/events.js'
 import type { WorldNode } from '../../world/world.js'
@@ -178,35 +176,13 @@ test('idle workers cause almost no events on their node, and still get jobs afte
     expect(await world.settled('the job is done', process.run(run), 200)).toBe('late')
   }))
 
-test('at a node of 0.7.0, many waits for results do not block the worker of their process', { tags: 'deep' }, () =>
-  queueStory(1, async (scene) => {
-    const { greetingOf } = Links.prototype
-    vi.spyOn(Links.prototype, 'greetingOf').mockImplementation(function (this: Links, ...args) {
-      return Object.assign(greetingOf.apply(this, args), { readsPastPolls: false })
-    })
-    const handle = vi.spyOn(QueueServices.prototype, 'handle')
-    onTestFinished(() => void vi.restoreAllMocks())
-    const process = scene.process()
-    const { results } = await scene.run(process, async (walrus) => {
-      const jobs = await walrus.queue(QUEUE)
-      await jobs.add('input', { id: 'a' })
-      return { results: Promise.all(numbers(0, 14_000).map(() => jobs.result('a'))) }
-    })
-    await scene.world.pass(500)
-    // Such a node would stop reading at about 12,000.
-    expect(handle.mock.calls.filter(([{ op }]) => op === 'result')).toHaveLength(4096)
-    void process.run(async (walrus) => (await walrus.queue(QUEUE)).work((input) => input))
-    expect(new Set(await scene.world.settled('the results', results, 2000))).toEqual(new Set(['input']))
-  }),
-)
-
 test('the workers and waits of a deleted queue end', () =>
   queueStory(1, async (scene) => {
     const ends = await scene.with(async (jobs, walrus) => {
       await jobs.add('input', { id: 'a', afterMs: 1e9 })
       const ended = Promise.allSettled([jobs.work(() => {}).closed, jobs.result('a')])
       await jobs.counts()
-      await scene.world.at(scene.world.nodes[0]).deleteTopic(QUEUE, jobs.topic.config.createdMs)
+      await scene.world.at(scene.world.nodes[0]).deleteTopic(QUEUE, jobs.topic.config.createdAt)
       return walrus.topics().then(() => ended)
     })
     expect(ends).toMatchObject([{ reason: { code: 'UNKNOWN_TOPIC' } }, { reason: { code: 'UNKNOWN_TOPIC' } }])

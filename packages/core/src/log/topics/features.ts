@@ -39,10 +39,6 @@ export type RecordedFeature = {
 /** The features of this release. */
 export const KNOWN_FEATURES = Object.keys(FEATURES) as readonly Feature[]
 
-/** The features of the releases that do not list theirs, and do not check a log's. */
-export const FEATURES_OF_0_4 = KNOWN_FEATURES.filter((name) => FEATURES[name].since === '0.4.0')
-export const FEATURES_OF_0_5 = KNOWN_FEATURES.filter((name) => ['0.4.0', '0.5.0'].includes(FEATURES[name].since))
-
 /** Returns the features of `used` that are not `supported`. */
 export const missingFeatures = (used: Iterable<string>, supported: readonly string[] = KNOWN_FEATURES): string[] =>
   [...used].filter((name) => !supported.includes(name))

@@ -2,20 +2,18 @@ import { checksumSmall } from '../../format/crc32.js'
 import { hex } from '../../format/index-file.js'
 import { FORMAT_VERSION } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
-import { FEATURES_OF_0_5, missingFeatures } from './features.js'
+import { FEATURES, KNOWN_FEATURES, missingFeatures } from './features.js'
 
 export const CONFIG_FILE = 'topic.json'
 
 /** A settings file is normally a few hundred bytes. A file above this limit is invalid, and is not read into memory. */
 export const SETTINGS_BYTES_MAX = 64 * 1024
 
-/** `unchecked` means that the file was written by a version without checksums. */
-export type SettingsCheck = 'sound' | 'unchecked' | 'damaged'
+export type SettingsCheck = 'sound' | 'damaged'
 
-/**
- * The settings file's version. `durability: 'store'` raises it, so that older releases report an unknown version rather than corruption.
- * So does a feature that 0.5.0 lacks, because that release ignores `features`.
- */
+const FEATURES_OF_0_5 = KNOWN_FEATURES.filter((name) => ['0.4.0', '0.5.0'].includes(FEATURES[name].since))
+
+/** The settings file's version. `durability: 'store'` raises it, and so does a feature after 0.5.0. 0.9.0 requires exactly this version. */
 export function settingsVersion({ durability, features }: { durability?: unknown; features?: unknown }): number {
   if (Array.isArray(features) && missingFeatures(features, FEATURES_OF_0_5).length > 0) return FORMAT_VERSION + 2
   return durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
@@ -27,7 +25,6 @@ export function encodeSettings(config: object): Uint8Array {
   return layOut({ ...settings, check: checkOf(settings) })
 }
 
-/** Releases up to 0.6.0 accept only this layout. */
 const layOut = (content: unknown): Uint8Array => new TextEncoder().encode(`${JSON.stringify(content, null, 2)}\n`)
 
 const parse = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
@@ -38,7 +35,6 @@ export function checkSettings(bytes: Uint8Array): SettingsCheck {
     const parsed = parse(bytes)
     if (typeof parsed !== 'object' || parsed === null) return 'damaged'
     const { check, ...settings } = parsed as Record<string, unknown>
-    if (check === undefined) return Object.keys(settings).every((name) => UNCHECKED.has(name)) ? 'unchecked' : 'damaged'
     return check === checkOf(settings) ? 'sound' : 'damaged'
   } catch {
     return 'damaged'
@@ -64,18 +60,6 @@ export function repairSettings(bytes: Uint8Array): Uint8Array | undefined {
   }
   return undefined
 }
-
-/** The keys that existed before checksums. Any other key in a file without a checksum may be a corrupted `check`. */
-const UNCHECKED: ReadonlySet<string> = new Set([
-  'version',
-  'name',
-  'partitions',
-  'codec',
-  'durability',
-  'segmentBytes',
-  'segmentEntries',
-  'createdMs',
-])
 
 function checkOf(settings: Record<string, unknown>): string {
   const bytes = new TextEncoder().encode(JSON.stringify(settings))

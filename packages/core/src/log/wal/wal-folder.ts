@@ -1,12 +1,10 @@
 // Locates and reads the WAL's files, and maps tickets to writers.
 
 import path from 'node:path'
-import { FORMAT_VERSION } from '../../format/layout.js'
 import { Region } from '../../format/region.js'
-import { decodeWalFile, FrameBuilder, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
+import { decodeWalFile, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
-import { publishFile, retryIfRemoved } from '../../storage/publish-file.js'
-import { FEATURES_OF_0_5, missingFeatures } from '../topics/features.js'
+import { retryIfRemoved } from '../../storage/publish-file.js'
 
 /** The WAL's folder in the namespace's directory. It cannot clash with a topic, since no version has allowed topic names to begin with a dot. */
 export const WAL_FOLDER = '.wal'
@@ -28,20 +26,8 @@ export interface WalFileName {
 export const walFilePath = (namespace: string, writer: number, id: number): string =>
   path.join(namespace, WAL_FOLDER, `${writer}-${id}`)
 
-/** Named like a WAL file, of a writer beyond `WAL_WRITERS_MAX`. */
+/** Releases 0.6.0 to 0.9.0 left this file, with a frame of an unknown version, to keep older ones out. */
 const BARRIER_FILE = '9999-0'
-
-/**
- * Keeps 0.4.0 and 0.5.0 out of a host's directory, if 0.5.0 lacks one of the features. Neither checks features, but both refuse a WAL frame
- * of a later version when they open a log.
- */
-export function maybeBarEarlierReleases(fs: FileSystem, namespace: string, features: readonly string[]): void {
-  if (missingFeatures(features, FEATURES_OF_0_5).length === 0) return
-  const folder = path.join(namespace, WAL_FOLDER)
-  if (fs.exists(path.join(folder, BARRIER_FILE))) return fs.syncDirectory(folder)
-  fs.makeDirectory(folder)
-  publishFile(fs, folder, BARRIER_FILE, new FrameBuilder().finish(0, 0, FORMAT_VERSION + 1))
-}
 
 /** The WAL files of all writers. */
 export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {

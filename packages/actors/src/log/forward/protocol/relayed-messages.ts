@@ -1,6 +1,6 @@
 // What a sender relays to a shard in one request. It is not msgpack, so that a node can check a token's methods without decoding arguments.
 //
-//   batch    sender f64, count u32, that many confirmed calls f64, messages
+//   batch    sender f64, count u32, that many f64 to skip (only 0.9.0 sends any), messages
 //   message  call f64, predecessor f64 or -1, three lengths u32, key, value, headers
 
 export interface RelayedMessage {
@@ -16,21 +16,18 @@ export interface RelayedMessage {
 
 export interface RelayedBatch {
   readonly sender: number
-  /** The calls whose answers the sender has received. */
-  readonly confirmed: readonly number[]
   readonly messages: readonly RelayedMessage[]
 }
 
 const BATCH_HEAD_BYTES = 8 + 4
 export const MESSAGE_HEAD_BYTES = 2 * 8 + 3 * 4
 
-export function encodeRelayedBatch({ sender, confirmed, messages }: RelayedBatch): Uint8Array {
-  let length = BATCH_HEAD_BYTES + 8 * confirmed.length
+export function encodeRelayedBatch({ sender, messages }: RelayedBatch): Uint8Array {
+  let length = BATCH_HEAD_BYTES
   for (const { key, value, headers } of messages)
     length += MESSAGE_HEAD_BYTES + key.length + value.length + (headers?.length ?? 0)
   const bytes = Buffer.allocUnsafeSlow(length)
-  let at = bytes.writeUInt32LE(confirmed.length, bytes.writeDoubleLE(sender, 0))
-  for (const call of confirmed) at = bytes.writeDoubleLE(call, at)
+  let at = bytes.writeUInt32LE(0, bytes.writeDoubleLE(sender, 0))
   for (const { call, after = -1, key, value, headers } of messages) {
     at = bytes.writeDoubleLE(after, bytes.writeDoubleLE(call, at))
     at = bytes.writeUInt32LE(value.length, bytes.writeUInt32LE(key.length, at))
@@ -52,10 +49,8 @@ export function decodeRelayedBatch(given: Uint8Array): RelayedBatch | undefined 
   if (length < BATCH_HEAD_BYTES) return undefined
   const messagesAt = BATCH_HEAD_BYTES + 8 * view.getUint32(8, true)
   if (messagesAt > length) return undefined
-  const confirmed: number[] = []
   const messages: RelayedMessage[] = []
-  let at = BATCH_HEAD_BYTES
-  for (; at < messagesAt; at += 8) confirmed.push(view.getFloat64(at, true))
+  let at = messagesAt
   while (at < length) {
     const keyAt = at + MESSAGE_HEAD_BYTES
     if (keyAt > length) return undefined
@@ -73,5 +68,5 @@ export function decodeRelayedBatch(given: Uint8Array): RelayedBatch | undefined 
       headers: at === headersAt ? undefined : new Uint8Array(buffer, byteOffset + headersAt, at - headersAt),
     })
   }
-  return { sender: view.getFloat64(0, true), confirmed, messages }
+  return { sender: view.getFloat64(0, true), messages }
 }

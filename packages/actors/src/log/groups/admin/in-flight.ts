@@ -118,7 +118,7 @@ export async function repair(
   const name = `offset ${place.offset} of partition ${place.partition} of ${known.topic}`
   if (silent.length > 0) {
     const [{ pid = 'unknown', host = 'an unknown host' }] = silent
-    const message = `process ${pid} on ${host} has not answered about ${name}, and may still do what was asked; if describeGroup shows that it is blocked, restart that process; if it runs an earlier release, upgrade it; otherwise call inFlight again`
+    const message = `process ${pid} on ${host} has not answered about ${name}, and may still do what was asked; if describeGroup shows that it is blocked, restart that process; otherwise call inFlight again`
     throw new WalrusError('UNKNOWN_OUTCOME', message)
   }
   if (repair === 'unknown') {

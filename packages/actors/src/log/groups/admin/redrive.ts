@@ -3,9 +3,7 @@
 import {
   consumerFencedError,
   cursorOfSpans,
-  OPEN_RECORDS_MAX,
   OPEN_SPANS_MAX,
-  openCount,
   REDRIVE_GROUP,
   type Share,
   unlessAborted,
@@ -40,7 +38,6 @@ export class LetterRun {
   readonly #options: LetterRunOptions
   /** Undefined when discarding. */
   readonly #origins: Origins | undefined
-  #hasCheckedNodes = false
 
   constructor(topic: LetterTopic, how: 'redrive' | 'discard', options: LetterRunOptions) {
     this.#topic = topic
@@ -172,13 +169,6 @@ export class LetterRun {
     const key = { group: REDRIVE_GROUP, topic: place.config.name, createdMs: place.config.createdMs }
     this.#options.signal?.throwIfAborted()
     if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
-    if (cursor.marks !== undefined && openCount(cursor.marks) > OPEN_RECORDS_MAX && !this.#hasCheckedNodes) {
-      // Older coordinators would ignore this cursor. Detect them with a request to resume the group, which is a no-op that they reject.
-      await client.control
-        .changeGroup({ ...key, cursors: [], isWhole: false, pause: { isPaused: false, generation: 0 } })
-        .catch((error) => Promise.reject(error?.code === 'UNKNOWN_MESSAGE' ? this.#tooOld(error) : error))
-      this.#hasCheckedNodes = true
-    }
     const requireGrant = async (): Promise<void> => {
       const shares = await client.control.groupShare(membership)
       if (!shares.some((share) => share.partition === partition && share.generation === generation))
@@ -201,11 +191,6 @@ export class LetterRun {
   #tooManyGaps(): WalrusError {
     const message = `after ${this.done} dead letters, the pending ones would form more than ${OPEN_SPANS_MAX} separate runs; redrive or discard some of those in between, then try again`
     return new WalrusError('RESOURCE_EXHAUSTED', message)
-  }
-
-  #tooOld(cause: unknown): WalrusError {
-    const message = `after ${this.done} dead letters, more than ${OPEN_RECORDS_MAX} older ones would stay pending, which some nodes cannot record; upgrade all nodes`
-    return new WalrusError('UNKNOWN_MESSAGE', message, { cause })
   }
 }
 

@@ -73,7 +73,6 @@ function portOf(host: HostServices, writers: Writers): TransactionPort {
     openStaging: () => openStaging(host, writers),
     async allowCopies() {
       await host.open(STAGING_TOPIC, { ...STAGING_TOPIC_REQUEST, features: ['copied-transactions'] })
-      return true
     },
     openWriter: async (target) => writers.open(await openTarget(host, target), target.partition),
     async configOf(target) {

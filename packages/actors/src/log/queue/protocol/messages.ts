@@ -1,7 +1,7 @@
 // A queue's requests and answers, and what its service needs from a host or node. Property names and the order of tuples are wire format.
 //
 //   worker:    `take`, one at a time, and `report`, one at a time; `save`, one at a time for each job; `wake` ends a take; `leave` is its last request
-//   its relay: `beat`, one at a time, and `withdraw`; see `worker-relay.ts`
+//   its relay: `beat`, one at a time; see `worker-relay.ts`
 //
 // Every request is safe to repeat. A job's *number* is the offset at which it was added.
 
@@ -20,7 +20,7 @@ export interface JobHeader {
   priority?: number | undefined
   dueAt?: number | undefined
   retryMs?: readonly number[] | undefined
-  /** The record takes its id from the job that has it. 0.7.0 ignores this and `overlap`. */
+  /** The record takes its id from the job that has it. */
   replace?: boolean | undefined
   /** An occurrence is a duplicate while the previous one is unfinished. */
   overlap?: 'skip' | undefined
@@ -36,11 +36,11 @@ export const JOB_STATES: readonly JobState[] = ['waiting', 'delayed', 'running',
 /** `unfinished` lists three states as one, so that a job which moves between them is not missed. */
 export type ListedState = JobState | 'unfinished'
 
-/** A job is a suspect after this many crashes in a row. A suspect's grant always has this count, because workers up to 0.8.0 fail a job with more. */
+/** A job is a suspect after this many crashes in a row. A suspect's grant always has this count, whatever the number of its crashes. */
 export const SUSPECT_CRASHES = 2
 /** A job fails after this many. With four, a crashing hook can fail the jobs beside it, and each of those failures calls it again. */
 export const CRASHES_MAX = 5
-/** 0.8.0 stores this in place of the crashes of a suspect that has one run left. */
+/** 0.8.0 stored this in place of the crashes of a suspect that has one run left. */
 const LAST_CHANCE = 50
 export const isSuspect = (crashes: number): boolean =>
   (crashes >= SUSPECT_CRASHES && crashes < CRASHES_MAX) || crashes === LAST_CHANCE
@@ -83,14 +83,13 @@ export interface QueueSettings {
   keepMax: number
   /** Absent unless it was set. `keepMax` then applies. */
   keepFailedMax?: number
-  /** 0.7.0 lacks it. */
   keepBytesMax: number
   isPaused: boolean
 }
 
 /** Names one outcome of a job, for which a hook is to be called. */
 export type Notice = [job: number, finishedMs: number]
-/** A notice for the worker that has run the job. 0.8.0 omits `durationMs`. */
+/** A notice for the worker that has run the job. */
 export type OwnNotice = [...Notice, durationMs?: number]
 
 /**
@@ -160,10 +159,9 @@ export const OUTCOME_OF_KIND = {
   crash: 'crashed',
 } as const satisfies Record<OutcomeKind | 'crash', AttemptOutcome>
 /**
- * A `culprit` has blocked its thread beyond its time limit. With `crash`, its worker closes after an uncaught error. Only 0.8.0 sends
- * `suspect`, which counts as a crash.
+ * A `culprit` has blocked its thread beyond its time limit. With `crash`, its worker closes after an uncaught error.
  */
-export type Blame = 'culprit' | 'suspect' | 'crash'
+export type Blame = 'culprit' | 'crash'
 /** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. */
 export type Outcome = [
   job: number,
@@ -189,9 +187,9 @@ export interface TakeRequest {
   knowsSuspects: boolean
   /** Whether the worker may run a suspect now. Such a take waits only briefly. */
   takesSuspect: boolean
-  /** Set while it closes, unless that is for an uncaught error. Services up to 0.8.0 ignore it. */
+  /** Set while it closes, unless that is for an uncaught error. */
   isClosing?: boolean | undefined
-  /** Set by workers that know `TIMED_OUT`, which those of 0.7.0 do not. */
+  /** Set by workers that know `TIMED_OUT`. While any worker lacks it, the service itself fails a culprit's attempt. */
   knowsBlocks?: boolean | undefined
   /** The hooks for which it takes notices. */
   hooks?: number | undefined
@@ -204,13 +202,13 @@ export interface ReportRequest {
   hooks?: number | undefined
   /** The notices whose hooks have ended. */
   heard?: Notice[] | undefined
-  /** Set if a hook has met a full disk, and will be called again. The worker then keeps its notices. Services up to 0.8.0 ignore it. */
+  /** Set if a hook has met a full disk, and will be called again. The worker then keeps its notices. */
   awaitsRoom?: boolean | undefined
   /** See `TakeRequest`. */
   isClosing?: boolean | undefined
 }
 
-/** A heartbeat. Its optional fields are repeated for as long as they are true, so a lost one does no harm. 0.7.0 ignores them. */
+/** A heartbeat. Its optional fields are repeated for as long as they are true, so a lost one does no harm. */
 export interface BeatRequest {
   worker: number
   host: string
@@ -235,11 +233,11 @@ export interface TakeReply {
   grants: Uint8Array | Grant[] | null
   lost: number[]
   cancelled: number[]
-  /** Whether a suspect could start now. 0.7.0 also sets it while the queue's limits hold them all back. */
+  /** Whether a suspect could start now. */
   hasSuspects: boolean
   /** Set if the service did not know the worker, and so has none of its progress. */
   isFirst: boolean
-  /** Set by services that know `Blame`, and that do not withdraw a job for ever from workers that are all slow. That of 0.7.0 does neither. */
+  /** Always set, and only for workers of 0.9.0, which otherwise blame no job for a block. */
   knowsBlocks?: boolean | undefined
   /** Set if it has jobs, and more still wait than all workers have slots. */
   isBehind?: true
@@ -251,7 +249,7 @@ export interface SentJob {
   job: number
   state: JobState
   attempts: number
-  /** The crashes in a row of an unfinished job, if any. Services up to 0.8.0 omit them. */
+  /** The crashes in a row of an unfinished job, if any. */
   crashes?: number
   /** When it became ready, is due, has started or has finished. */
   timeMs: number
@@ -264,7 +262,7 @@ export interface SentJob {
   saved?: Uint8Array
   /** Whether the note is damaged. */
   isNoteLost: boolean
-  /** Whether it still runs, although it was cancelled. 0.7.0 omits it. */
+  /** Whether it still runs, although it was cancelled. */
   isCancelling?: boolean
   /** Set if it still runs, although it was replaced or removed. */
   isSuperseded?: true
@@ -284,7 +282,7 @@ export interface FailureGroup {
   variants?: number[]
 }
 
-/** Selects failed jobs. `error` is a part of their error, and `group` and `variants` are those of a `FailureGroup`. Releases up to 0.8.0 ignore `variants`. */
+/** Selects failed jobs. `error` is a part of their error, and `group` and `variants` are those of a `FailureGroup`. */
 export interface FailureFilter {
   error?: string | undefined
   group?: string | undefined
@@ -302,16 +300,16 @@ export interface SentCounts {
 
 export interface SentStatus extends SentCounts {
   settings: QueueSettings
-  /** Whether adds are refused, because the disk is full. 0.7.0 omits it. */
+  /** Whether adds are refused, because the disk is full. */
   isDiskFull?: boolean
-  /** The time of the counts. 0.7.0 omits it. */
-  nowMs?: number
+  /** The time of the counts. */
+  nowMs: number
   /** Whether further jobs wait in the log, because the index is full. */
   isFull: boolean
   /** When the job that has waited longest became ready. */
   waitingSinceMs: number | null
   oldestRunning: { id: string | null; startedMs: number; worker: number } | null
-  /** The longest duration among the latest done jobs. Omitted by 0.7.0 and by a read-only log. */
+  /** The longest duration among the latest done jobs. Omitted by a read-only log. */
   usualMs?: number | null
   /** `host` and `pid` are null until the worker has reached this service. `blockedMs` is set if its thread has not answered for `LONG_BLOCK_MS`. */
   workers: {
@@ -322,9 +320,8 @@ export interface SentStatus extends SentCounts {
     running: number
     blockedMs?: number
   }[]
-  /** Releases up to 0.8.0 omit them. */
   attempts?: AttemptTotals | undefined
-  /** Only if `recentMs` was given, and not from a read-only log or a release up to 0.8.0. */
+  /** Only if `recentMs` was given, and not from a read-only log. */
   recent?: RecentJobs | undefined
 }
 
@@ -332,18 +329,18 @@ export interface SentStatus extends SentCounts {
 export interface QueueCalls {
   /** Null if the take is out of date. */
   take: [TakeRequest, TakeReply | null]
-  /** Answers the outcomes for which the worker calls its own hooks. Null if it has none, or from 0.7.0. */
+  /** Answers the outcomes for which the worker calls its own hooks. Null if it has none. */
   report: [ReportRequest, OwnNotice[] | null]
   /**
    * Stores a running job's state, in msgpack. It is fenced like an `Outcome`, and answers false without the lease. `number` rises with each save of
-   * one start, so that a late repeat restores no older state. 0.7.0 lacks it.
+   * one start, so that a late repeat restores no older state.
    */
   save: [{ worker: number; job: number; sequence: number; mark: number; number: number; saved: Uint8Array }, boolean]
   /** Ends the takes up to `sequence`. */
   wake: [{ worker: number; sequence: number }, null]
   /** Waits for as long as the worker has no job. The answer may name a take whose jobs the worker seems not to have started. */
   beat: [BeatRequest, number | null]
-  /** The worker will never start any job of this take. */
+  /** The worker will never start any job of this take. Of Walrus's workers, only those of 0.9.0 send it. */
   withdraw: [{ worker: number; sequence: number }, null]
   leave: [{ worker: number; isCrash: boolean }, null]
   /** For each offset, whether its record became a job. Null if that is not known. A further `false` follows if the queue has `JOBS_MAX` jobs. */
@@ -355,7 +352,7 @@ export interface QueueCalls {
   result: [{ id: string; caller: number }, SentJob | null | 'again']
   /** Ends the caller's waits for results. */
   forget: [{ caller: number }, null]
-  /** Spares the jobs whose numbers are above `job`, so that a late repeat cancels no replacement. 0.7.0 ignores that. */
+  /** Spares the jobs whose numbers are above `job`, so that a late repeat cancels no replacement. */
   cancel: [{ id: string; job?: number | undefined }, boolean]
   /**
    * `job` and `timeMs` are from a `get`, so that a repeat does not revive the job twice. With `mayWait`, it waits a limited time until a worker has
@@ -364,43 +361,42 @@ export interface QueueCalls {
   retry: [{ id: string; job: number; timeMs: number; mayWait?: boolean | undefined }, boolean | 'again']
   /**
    * Retries the jobs beyond `after` that had failed at a status with this `seen` and `nowMs`, and looks at no more than `limit`. The answer's `after`
-   * is null at the end. It waits like `retry`. 0.7.0 lacks it.
+   * is null at the end. It waits like `retry`.
    */
   retryAll: [
     FailureFilter & { before: number; countedMs: number; limit: number; after: number | null },
     { count: number; after: number | null } | 'again',
   ]
   /**
-   * Makes these jobs due now, and answers how many were still delayed until their `timeMs`. So a repeat shortens no later delay. Releases up to 0.8.0
-   * lack it.
+   * Makes these jobs due now, and answers how many were still delayed until their `timeMs`. So a repeat shortens no later delay.
    */
   retryDelayed: [{ jobs: [job: number, timeMs: number][] }, number]
-  /** Groups up to `limit` failed jobs beyond `after`. 0.7.0 lacks it. */
+  /** Groups up to `limit` failed jobs beyond `after`. */
   failures: [
     { tenant?: string | undefined; limit: number; after: number | null },
     { groups: FailureGroup[]; after: number | null },
   ]
-  /** The number of the job with this id, or -1. A change that names it spares a later job, however late it is repeated. 0.7.0 lacks it. */
+  /** The number of the job with this id, or -1. A change that names it spares a later job, however late it is repeated. */
   find: [{ id: string }, number]
-  /** Removes the job with this id if its number is `job`. Answers whether any job had the id. 0.7.0 lacks it. */
+  /** Removes the job with this id if its number is `job`. Answers whether any job had the id. */
   remove: [{ id: string; job: number }, boolean]
-  /** Records the feature that `replace`, `remove`, `overlap` and `keepFailedMax` need. The host does that, and no service starts. 0.7.0 lacks it. */
+  /** Records the feature that `replace`, `remove`, `overlap` and `keepFailedMax` need. The host does that, and no service starts. */
   useRevisions: [object, null]
   /** The same for `save`, with a worker's right. */
   useSaves: [object, null]
   counts: [object, SentCounts]
   /**
    * `recentMs` asks for the counts by minute of that last span, of which a day is kept. `probes` ends the takes that have long been waiting, so that a
-   * later status shows the idle workers that are blocked. Releases up to 0.8.0 ignore both.
+   * later status shows the idle workers that are blocked.
    */
   status: [{ recentMs?: number | undefined; probes?: boolean | undefined }, SentStatus]
-  /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. 0.7.0 ignores `tenant`. */
+  /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. */
   list: [{ state: ListedState; limit: number; after: number | null; tenant?: string | undefined }, SentJob[]]
   /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
   clear: [{ state: JobState; before: number }, number]
-  /** Like `clear`, but only for the jobs that a status with this `seen` and `nowMs` has counted. 0.7.0 lacks it. */
+  /** Like `clear`, but only for the jobs that a status with this `seen` and `nowMs` has counted. */
   clearCounted: [{ state: JobState; before: number; countedMs: number | null }, number]
-  /** The service's time. It needs no replay. 0.7.0 lacks it. */
+  /** The service's time. It needs no replay. */
   clock: [object, number]
   settings: [object, QueueSettings]
   configure: [{ settings: Partial<QueueSettings> }, null]

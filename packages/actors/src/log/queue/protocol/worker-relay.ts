@@ -111,11 +111,8 @@ export class WorkerRelay {
   }
 
   #withdraw(attended: Attended, sequence: number): void {
-    const { topic, createdMs, worker, wordAt } = attended.request
-    const started = this.#words.withdraw(wordAt, sequence)
+    const started = this.#words.withdraw(attended.request.wordAt, sequence)
     if (started >= 0) attended.withdrawn = [sequence, started]
-    // A service of 0.7.0 knows only this.
-    if (started === 0) this.#send({ op: 'withdraw', topic, createdMs, worker, sequence }).catch(() => {})
   }
 
   /** Call before each heartbeat, of which a worker with jobs has one for each of the service's checks. */

@@ -126,11 +126,6 @@ export class FailureGroups {
   #templates: Template[] | undefined
   #others = 0
 
-  /** A service up to 0.8.0 cannot select variants. */
-  constructor(hasVariants: boolean) {
-    if (!hasVariants) this.#templates = []
-  }
-
   add(part: FailureGroup): void {
     if (maybeMerge(this.#groups, part)) return
     // A slice would keep the whole error alive.

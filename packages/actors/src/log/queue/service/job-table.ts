@@ -92,7 +92,7 @@ const PAST_MS = 1000
 export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
   dueMs !== undefined && dueMs < timestampMs - PAST_MS
 
-/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 neither writes nor reads the last five, nor 0.8.0 the last. */
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 stored none of the last five, nor 0.8.0 the last. */
 export type TablePart = [
   rows: Uint8Array,
   tenants: [index: number, name: string][],
