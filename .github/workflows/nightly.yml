@@ -33,8 +33,9 @@ jobs:
           # The upgrade tests build the last release.
           fetch-depth: 0
       - uses: ./.github/actions/tools
+      # The smoke suite unpacks Wine from Debian's packages.
       - if: matrix.name == 'smoke'
-        run: sudo apt-get install -y --no-install-recommends wine
+        run: sudo apt-get install -y --no-install-recommends debian-archive-keyring
       # Loop devices need root.
       - run: ${{ matrix.isRoot && 'sudo -E env "PATH=$PATH"' || '' }} .ci/run deep ${{ matrix.options }}
         # Shorter than the job's limit, so that a run that hangs still has its files uploaded.
