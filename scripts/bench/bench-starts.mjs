@@ -14,15 +14,13 @@ const { values, positionals } = readOptions(
   {
     rounds: { type: 'number', default: '21', help: 'number of processes per build and start' },
     earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit to compare with' },
-    'compile-cache': { type: 'boolean', help: 'compare this build with and without the cache; needs Node 22 or later' },
+    'compile-cache': { type: 'boolean', help: 'compare this build with and without the cache' },
   },
   'parts of the names of the starts (default: all)',
 )
 await prepare()
 const scratch = mkdtempSync(join(tmpdir(), 'walrus-starts-'))
 process.on('exit', () => rmSync(scratch, { recursive: true, force: true }))
-// Node 20 would read all of these certificates at each start.
-delete process.env['NODE_EXTRA_CA_CERTS']
 
 /** @typedef {{ path: string, env?: Record<string, string> }} Build */
 /** @type {Build[]} */

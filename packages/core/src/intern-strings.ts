@@ -4,8 +4,8 @@ import { isPlainObject } from './realms.js'
  * Copies a message from another thread, interning each string in this thread. Recurses into arrays and plain objects, and keeps
  * other values as they are.
  *
- * In Node 22, V8's optimizing compiler sometimes treats a string from another thread as different from an equal constant
- * (`codec !== 'utf8'`, then `codec === 'utf8'` on the next line). Strings that the code branches on must therefore be interned on arrival.
+ * V8 compares an interned string with a constant by its address, which is about five times as fast as by its content. Use this for settings
+ * and names that are kept, and compared for each record or message.
  */
 export function internStrings<Value>(value: Value): Value {
   if (typeof value === 'string') return intern(value) as Value

@@ -17,10 +17,6 @@ const LINE_ENDS = /[\r\n]+/g
 
 type ValueText = (record: Pick<PrintedRecord, 'value' | 'bytes'>) => string
 
-/**
- * A lookup table avoids a bug in Node 22, which occasionally gets the wrong result while optimizing a comparison with a string from another
- * thread, such as the codec's name.
- */
 const VALUE_TEXTS: Record<Codec, ValueText> = {
   utf8: ({ value }) => String(value),
   bytes: ({ bytes }) => (bytes ? toBase64(bytes) : ''),

@@ -1,5 +1,5 @@
 import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
-import { type AnswerMessage, Calls, decodeError, internStrings } from '@walrus-log/core'
+import { type AnswerMessage, Calls, decodeError } from '@walrus-log/core'
 import type { ServiceCalls, ServiceData, ServiceRunner } from './service.js'
 
 /** Runs a service on its own thread. */
@@ -16,7 +16,7 @@ export class Thread<Request, Reply, Options> implements ServiceRunner<Request, R
     thread.ref()
     this.#thread = thread
     this.#calls = new Calls((transfer, call) => thread.postMessage(call, transfer))
-    thread.onMessage((answer: AnswerMessage) => this.#receive(internStrings(answer)))
+    thread.onMessage((answer: AnswerMessage) => this.#receive(answer))
     void thread.ended.then(({ reason, error }) => {
       if (reason !== 'exited') this.#fail(error!)
       else if (!this.#isEnding) this.#fail(new Error(`an ingest worker thread exited unexpectedly: ${error!.message}`))

@@ -1,13 +1,6 @@
 // The tasks of the reader pool. A task leaves nothing open except a few read-only descriptors, so any thread can run any task.
 
-import {
-  type AnswerMessage,
-  answerCall,
-  type CallMessage,
-  encodeError,
-  internStrings,
-  withCode,
-} from '@walrus-log/core'
+import { type AnswerMessage, answerCall, type CallMessage, encodeError, withCode } from '@walrus-log/core'
 import { closeIdleReaders, fileSystemOf } from './read-tasks.js'
 import { namespaceCalls } from './store-calls.js'
 
@@ -28,7 +21,7 @@ export async function store(task: StoreTask): Promise<AnswerMessage> {
   try {
     closeIdleReaders()
     const methods = namespaceCalls(await fileSystemOf(task), directory)
-    return await new Promise((resolve) => answerCall(methods, internStrings(call), resolve))
+    return await new Promise((resolve) => answerCall(methods, call, resolve))
   } catch (error) {
     return ['failure', call[1], encodeError(withCode(error))]
   }

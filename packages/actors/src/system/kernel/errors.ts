@@ -1,4 +1,4 @@
-import { decodeError, encodeError, internStrings, isError, WalrusError } from '@walrus-log/core'
+import { decodeError, encodeError, isError, WalrusError } from '@walrus-log/core'
 import type { End } from './definition.js'
 
 /** Converts any thrown value to an `Error`. */
@@ -43,7 +43,7 @@ export function endToSend(end: End): unknown {
 
 export function endFrom(sent: unknown): End {
   const [reason, error] = sent as [End['reason'], SentError | undefined]
-  const end: End = { reason: internStrings(reason) }
+  const end: End = { reason }
   if (error != null) end.error = decodeError(error)
   return end
 }

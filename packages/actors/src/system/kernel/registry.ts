@@ -1,4 +1,4 @@
-import { internStrings, OpenRequests, WalrusError } from '@walrus-log/core'
+import { OpenRequests, WalrusError } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { type Address, addressKey, isSameAddress } from './address.js'
 import { checkActorName, checkFunction, checkText } from './checks.js'
@@ -74,7 +74,7 @@ export class NameRegistry {
         this.#kernel.sendControl(from, control(FOUND, members[0], this.#names.get(members[1] as string)))
         break
       case SUBSCRIBE:
-        this.#onSubscribe({ thread: from, subscription: members[0] as number }, internStrings(members[1] as string))
+        this.#onSubscribe({ thread: from, subscription: members[0] as number }, members[1] as string)
         break
       case UNSUBSCRIBE:
         this.#drop((subscriber) => subscriber.thread === from && subscriber.subscription === members[0])
@@ -115,8 +115,7 @@ export class NameRegistry {
     }
   }
 
-  #onRegister(from: number, request: number, sentName: string, address: Address): void {
-    const name = internStrings(sentName)
+  #onRegister(from: number, request: number, name: string, address: Address): void {
     const holder = this.#names.get(name)
     if (holder !== undefined && !isSameAddress(holder, address)) {
       this.#kernel.sendControl(from, control(REGISTERED, request, errorToSend(nameTaken(name))))

@@ -101,7 +101,7 @@ export class Spawner {
 
   onSpawnFor(from: number, request: number, url: string, options: SpawnOptions<unknown>): void {
     const kernel = this.#kernel
-    this.spawnNamed(url, internStrings(options)).then(
+    this.spawnNamed(url, options).then(
       (ref) => kernel.sendControl(from, control(SPAWNED_FOR, request, ref.address, undefined)),
       (error) => kernel.sendControl(from, control(SPAWNED_FOR, request, undefined, errorToSend(toError(error)))),
     )
@@ -160,7 +160,7 @@ export class Spawner {
     const endedBefore = this.#endedBefore(from)
     const refuse = (error: unknown) => {
       this.#kernel.sendControl(from, control(SPAWN_FAILED, request, errorToSend(toError(error)), false))
-      if (internStrings(spec.options.placement) !== 'pinned') return
+      if (spec.options.placement !== 'pinned') return
       // Release the thread, since nothing else will. After a failed respawn, keep it for the parent's retry.
       const mayReturn = at !== undefined && this.#endedBefore(from) === endedBefore
       this.#kernel.leaveThread(mayReturn ? from : undefined)
