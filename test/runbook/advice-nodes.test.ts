@@ -349,8 +349,8 @@ describe('three nodes', () => {
       site.isSpent = true
       await nodes.run('walrus topic alter trips --replicas 1')
       const [id] = await until('trips has one replica', async () => {
-        const { copies } = (await nodes.status()).topics.find(({ name }) => name === 'trips')!.partitions[0]
-        return copies.length === 1 && copies
+        const { replicas } = (await nodes.status()).topics.find(({ name }) => name === 'trips')!.partitions[0]
+        return replicas.length === 1 && replicas
       })
       const folder = `--dir disk${(id % 3) + 1} --namespace node-${(id % 3) + 1}`
       const lacking = await until('another node has no replica', async () => {

@@ -111,8 +111,8 @@ onClusters((procedure, variant) => {
       await nodes.run('walrus topic alter trips --replicas 1')
       await backUp(nodes)
       const [owner] = await until('trips has one replica', async () => {
-        const { copies } = (await nodes.status()).topics.find(({ name }) => name === 'trips')!.partitions[0]
-        return copies.length === 1 && copies
+        const { replicas } = (await nodes.status()).topics.find(({ name }) => name === 'trips')!.partitions[0]
+        return replicas.length === 1 && replicas
       })
       await nodes.stopApplication()
       const sealed = site.files(`disk${owner}/node-${owner}/trips/0`, /\.log$/).at(-2)!

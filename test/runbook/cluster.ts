@@ -3,6 +3,7 @@
 import fs from 'node:fs'
 import { loadState } from '@walrus-log/core'
 import { describe, expect } from 'vitest'
+import type { ClusterState } from 'walrus-log'
 import { thisMachine } from '#cluster/machine.js'
 import { until } from '../../packages/cluster/test/nodes/node-processes.js'
 import { reservePort } from '../../packages/cluster/test/support/ports.js'
@@ -149,7 +150,7 @@ export class Nodes {
     await this.run('walrus cluster wait')
   }
 
-  async status(): Promise<ClusterHealth> {
+  async status(): Promise<Omit<ClusterHealth, 'topics'> & Pick<ClusterState, 'topics'>> {
     return JSON.parse((await this.site.attempt(this.complete('walrus cluster status --json'))).stdout)
   }
 

@@ -55,7 +55,7 @@ test('a follower reads nothing while the schedule is unchanged, and lists the sa
   const followed = new FollowedSchedule(async () => ({ ...(await port.openLog()), read }))
   const list = (limit: number) =>
     followed.list({ ...target, limit, key: null }, async () => (await port.openLog()).history)
-  const item = { dueAt: LATER_MS, partition: null, key: null, headers: null, value: new Uint8Array(300) }
+  const item = { dueMs: LATER_MS, partition: null, key: null, headers: null, value: new Uint8Array(300) }
   let cancels: number[] = []
   for (let request = 0; request < 150; request++) {
     const { firstId } = await scheduler.handle({ ...target, client: 1, request, items: [item], cancels })

@@ -10,7 +10,7 @@ test.each([undefined, 'own'])('a paused record keeps its id (%s) and its rhythm,
     await kit.until(kit.sleep(1500))
     expect([await topic.pauseScheduled(id), await topic.pauseScheduled(id)]).toEqual([true, true])
     await kit.until(kit.sleep(5000))
-    expect((await topic.scheduled()).records).toMatchObject([{ id, isPaused: true, lastMs: startMs + 1000 }])
+    expect((await topic.scheduled()).records).toMatchObject([{ id, isPaused: true, lastAt: startMs + 1000 }])
     expect([await topic.resumeScheduled(id), await topic.resumeScheduled(id)]).toEqual([true, true])
     await kit.until(kit.sleep(2000))
     expect((await readAll(topic)).map(({ headers }) => headers)).toMatchObject(

@@ -286,7 +286,7 @@ test('inspect() lists the subscriptions of every thread until they end', async (
       delivered: 20,
       handled: 0,
       redelivered: 0,
-      inFlightMax: 2,
+      inFlight: 2,
       inHand: expect.any(Number),
       lag: 100,
     },
