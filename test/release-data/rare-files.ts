@@ -20,7 +20,11 @@ export const INPUTS: Record<string, [content: Buffer, ...flags: string[]]> = {
   'orders.csv': [Buffer.from('id,city\r\n1,Tromsø\r\n2,"Köln, Deutz"\r\n'), '--key', 'id'],
   'events.ndjson': [Buffer.from('{"n":1}\nbroken\n{"n":2}\n')],
   'stray.log': [Buffer.concat([Buffer.from('café crème\n'), bytesOf('stray \xff\n'), Buffer.from('déjà vu\n')])],
-  'stray.csv': [Buffer.concat([Buffer.from('id,city\n1,Tromsø\n'), bytesOf('2,\xff\n'), Buffer.from('3,Köln\n')])],
+  'stray.csv': [
+    Buffer.concat([Buffer.from('id,city\n1,Tromsø\n'), bytesOf('2,\xff\n'), Buffer.from('3,Köln\n')]),
+    '--encoding',
+    'utf-8',
+  ],
   'latin.csv': [bytesOf('id,city\n1,Troms\xf8\n2,K\xf6ln\n'), '--encoding', 'latin1'],
   'wide.log': [Buffer.from('\ufeffTromsø\r\nKöln\r\n', 'utf16le'), '--encoding', 'utf-16le'],
   'damaged.log': [bytesOf('\x93\x8c\x8b\x9e\nstray \xff\n\x91\xe5\x8d\xe3\n'), '--encoding', 'shift_jis'],

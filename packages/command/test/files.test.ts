@@ -331,7 +331,7 @@ const accepted: Accepted[] = [
   },
 ]
 
-describe('ingest detects the layout of', { tags: 'deep' }, () => {
+describe('ingest detects the layout of', () => {
   it.each(accepted)('$name', async ({ name, content, options, values, message = '', rejects = [] }) => {
     const directory = temporaryDirectory()
     const file = path.join(directory, name)

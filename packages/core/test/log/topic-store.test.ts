@@ -172,6 +172,7 @@ describe('a topic', () => {
       '"x"',
       text.replace('"partitions": 1', '"partitions": 3'),
       text.replace('trips', 'tri ps'),
+      JSON.stringify({ ...JSON.parse(text), check: undefined }),
     ]) {
       expect(damaged).not.toBe(text)
       fs.writeFileSync(file, damaged)

@@ -132,12 +132,12 @@ describe('verify', () => {
     expect(fs.readdirSync(partition)).toEqual(before)
   })
 
-  it('accepts settings that predate checksums, and refuses settings with a wrong checksum', () => {
+  it('refuses settings with a missing or wrong checksum', () => {
     const { directory } = logOf()
     const file = path.join(directory, 't', 'topic.json')
     const { check: _, ...settings } = JSON.parse(fs.readFileSync(file, 'utf8'))
     fs.writeFileSync(file, `${JSON.stringify(settings, null, 2)}\n`)
-    expect(findings(directory)).toEqual([])
+    expect(findings(directory)).toMatchObject([{ kind: 'settings', file }])
     fs.writeFileSync(file, JSON.stringify({ ...settings, check: '0x00000000' }))
     expect(findings(directory)).toMatchObject([{ kind: 'settings', file }])
     refusal('SEGMENT_CORRUPT', () => new TopicStore(nodeFs, directory).get('t'))
