@@ -96,7 +96,7 @@ test('a record with no key or no attempts left becomes a dead letter, or ends th
     walrus.subscribe(payments, picky, { group: 'picky', recordsMax: 1 } as never),
     'INVALID_ARGUMENT',
     {
-      field: 'batch',
+      field: 'recordsMax',
     },
   )
 })

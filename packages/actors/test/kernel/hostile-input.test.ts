@@ -91,7 +91,7 @@ describe('invalid input', () => {
       [() => system.spawn(idle, { stashMax: 0.5 }), 'spawn: stashMax must be an integer of at least 0; got 0.5'],
       [
         () => system.spawn(idle, { mailbox: { byte: 1 } } as never),
-        'spawn: there is no option mailbox.byte; the options are bytes',
+        'spawn: there is no option mailbox.byte; the options are bytesMax',
       ],
     ]
     for (const [call, message] of refusals) expect(call).toThrow(message)
