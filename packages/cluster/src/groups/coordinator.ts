@@ -76,7 +76,7 @@ interface Member {
   lastCall: number
   /** Whether every other member of the group has left, or has sent a heartbeat since this member's first heartbeat. */
   hasLivePeers: boolean
-  /** False for older clients. */
+  /** False for clients that do not send their number of partitions. */
   answersQuestions: boolean
   /** Ends the member's open long poll. */
   wake: () => void
@@ -405,7 +405,7 @@ function requireOwn({ caller: joiner }: Member, caller: Caller): void {
   throw new WalrusError('FORBIDDEN', `this member did not join with token ${caller.name}; start a new consumer`)
 }
 
-/** The error that an old client gets after partitions are added to its topic, because it could be granted one that it cannot read. */
+/** The error that a client without `partitions` gets after partitions are added to its topic, because it could be granted one that it cannot read. */
 const tooOldToGrow = (topic: string): WalrusError =>
   new WalrusError(
     'TOPIC_MISMATCH',

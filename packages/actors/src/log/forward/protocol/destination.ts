@@ -48,7 +48,7 @@ export interface PartitionEnds {
   baseOffset?: number
   /** Only in a shared log: the byte position of `next` in that segment. */
   position?: number
-  /** The epochs of the partition that follow a loss. Omitted by older nodes, and by a shared log's owner. */
+  /** The epochs of the partition that follow a loss. Omitted by a shared log's owner. */
   divergences?: readonly Divergence[] | undefined
 }
 
@@ -112,13 +112,13 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   released: readonly HeldPartition[]
   /** The last `Attendance.isAssigned` that the member received. Omitted if the member does not need it. */
   isAssigned?: boolean | undefined
-  /** The number of partitions that the member knows of. Omitted by older clients, which cannot be assigned added partitions. */
+  /** The number of partitions that the member knows of. Other clients may omit it, and then cannot be assigned added partitions. */
   partitions?: number | undefined
-  /** Omitted by older clients. */
+  /** Other clients may omit it. */
   identity?: MemberIdentity | undefined
-  /** The ids of the last `Attendance.questions`. Omitted by older clients, which answer none. */
+  /** The ids of the last `Attendance.questions`. Other clients may omit them, and then answer none. */
   asked?: readonly number[] | undefined
-  /** See `ConsumerGroup.setBlocked`. Older nodes ignore it. */
+  /** See `ConsumerGroup.setBlocked`. */
   blockedTimeoutMs?: number | undefined
   /** See `ConsumerGroup.beginLeaving`. Older coordinators ignore it, so the member keeps its partitions until it leaves. */
   isLeaving?: boolean | undefined
@@ -128,7 +128,7 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
 export interface Attendance {
   /** The member's current assignment. */
   shares: Share[]
-  /** False while more partitions may be moved to this member, for example from a member that may be dead. Omitted by older nodes. */
+  /** False while more partitions may be moved to this member, for example from a member that may be dead. */
   isAssigned?: boolean | undefined
   /** The group's cursors that were moved because they were out of range. */
   moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason' | 'dropped'>[]
