@@ -7,6 +7,12 @@ const directories = foundIn('operations/wrong-directories')
 const olderBuilds = foundIn('world/older-builds')
 
 export const NODE_RULES = [
+  olderBuilds('older than 0.9.0', 'a node before 0.9.0 is refused', ['net/links', '«!isTooOld(other)»', 'true']),
+  olderBuilds('has been down since', 'the entry of a node before 0.9.0 delays no feature', [
+    'metadata/features',
+    '«!isTooOld(entry)»',
+    'true',
+  ]),
   pruning('a proposal made before pruning', 'a proposal made before pruning is rejected', [
     'controller/metadata',
     '«isPrunable(key)»',

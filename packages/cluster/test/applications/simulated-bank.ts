@@ -22,7 +22,7 @@ export interface SimulatedBankOptions {
   /** Tellers per application. */
   tellers: number
   pauseMsMax: number
-  /** The share of applications that use only the inbox, as those of earlier releases do. */
+  /** The share of applications that use only the inbox. */
   inboxShare?: number
   /** Prefix for application names, which must differ from those used before a restore. */
   prefix?: string

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
-import { encodeCursor, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
+import { KNOWN_FEATURES, encodeCursor, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import type { NodeCalls } from '#cluster/net/calls/node-calls.js'
 import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-protocol.js'
@@ -150,7 +150,14 @@ class FuzzedNode {
 
   /** Connects as a peer that has the secret, and sends a mutated greeting. */
   readonly #peer = async (): Promise<void> => {
-    const hello = { ...CLIENT_HELLO, node: 2, generation: 1, disk: 'other', at: { host: '10.0.0.99', port: RAFT_PORT } }
+    const hello = {
+      ...CLIENT_HELLO,
+      node: 2,
+      generation: 1,
+      disk: 'other',
+      features: KNOWN_FEATURES,
+      at: { host: '10.0.0.99', port: RAFT_PORT },
+    }
     await this.#exchange(RAFT_PORT, { secret: this.#secret }, [this.#change(hello)])
     this.outcomes.push('peer: ignored')
   }

@@ -186,7 +186,11 @@ test('a node runs a call from another node only if the call is known and its arg
 })
 
 test.each([
-  ['its greeting', { version: PROTOCOL_VERSION, node: 2, generation: 1, disk: '2', cluster: 'd' }, true],
+  [
+    'its greeting',
+    { version: PROTOCOL_VERSION, node: 2, generation: 1, disk: '2', cluster: 'd', features: KNOWN_FEATURES },
+    true,
+  ],
   ['its refusal', { refused: 'node 2 belongs to another cluster' }, true],
   ['no other refusal', { refused: 'this node has no secret' }, false],
 ])('a node of another cluster is recognised by %s', async (_, message, isOtherCluster) => {

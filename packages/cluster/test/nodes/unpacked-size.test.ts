@@ -40,7 +40,7 @@ function connect() {
   })
   connections.accept(socket as Socket)
   const send = (frame: Buffer): boolean => socket.emit('data', frame)
-  send(encodeMessage(hello))
+  send(encodeMessage({ version: PROTOCOL_VERSION }))
   return { connections, socket, answer, received, send }
 }
 

@@ -8,7 +8,7 @@ import { watchCalls } from './stub-node.js'
 
 // Tests of the `follow` call, which waits at the end of a partition and returns the new batches.
 
-async function scene(size = 1, threads = 1, rename?: (name: string) => string) {
+async function scene(size = 1, threads = 1) {
   const base = await networkScene(size, 30_000, threads)
   const { world, done, leader } = base
   const other = new ConnectedProgram(settingOf(world, 30_000))
@@ -16,7 +16,7 @@ async function scene(size = 1, threads = 1, rename?: (name: string) => string) {
   const elsewhere = (await done(other.open('jobs'))).producer()
   const node = world.at(leader)
   const key = `${(await done(node.whereIs('jobs'))).id}/0`
-  return { ...base, elsewhere, node, key, calls: watchCalls(rename) }
+  return { ...base, elsewhere, node, key, calls: watchCalls() }
 }
 
 /** Starts a reader that follows the topic. Returns an array that collects the values that the reader receives. */

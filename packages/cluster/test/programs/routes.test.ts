@@ -171,14 +171,6 @@ test('when leases move, a client looks up only the affected partitions, in one c
   expect(calls('leaders')).toEqual([[moved.map((partition) => `t/${partition}`)]])
 })
 
-test('a client finds the new leader even if the nodes do not support the `leaders` call', async () => {
-  const { cluster, append, done } = await scene(100, 2)
-  const calls = watchCalls((name) => (name === 'leaders' ? 'unknown' : name))
-  cluster.leases.fill({ holder: 2, lease: 2 })
-  await done(Promise.all(cluster.leases.map((_, partition) => append(1, partition))), 100)
-  expect(calls('whereIs')).toHaveLength(1)
-})
-
 test('a client switches away from a hung leader as soon as the lease has moved', async () => {
   const { world, cluster, node, nodes, append, done } = await scene(1, 2)
   node.hanging.add('t/0')

@@ -126,12 +126,9 @@ export function watchDials({ machine }: Program): (port: number) => Socket[] {
   return (port) => results.filter((_, index) => portOf(index) === port).map(({ value }) => value)
 }
 
-/** Starts recording calls. Returns a function that finds their arguments by call name. `rename` can turn a call into an unknown one. */
-export function watchCalls(rename = (name: string): string => name): (name: string) => unknown[][] {
-  const { ask } = OpenCalls.prototype
-  const spy = vi.spyOn(OpenCalls.prototype, 'ask').mockImplementation(function (this: OpenCalls, name, args, options) {
-    return ask.call(this, rename(name) as typeof name, args, options)
-  })
+/** Starts recording calls. Returns a function that finds their arguments by call name. */
+export function watchCalls(): (name: string) => unknown[][] {
+  const spy = vi.spyOn(OpenCalls.prototype, 'ask')
   onTestFinished(() => spy.mockRestore())
   return (name) => spy.mock.calls.filter(([called]) => called === name).map(([, args]) => args)
 }

@@ -1,3 +1,4 @@
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import { onTestFinished } from 'vitest'
 import type { NodeMachine } from '#cluster/machine.js'
 import type { RefusalNotice } from '#cluster/net/access/refusals.js'
@@ -14,7 +15,7 @@ import { type ListenerOptions, startListener } from '#cluster/text/listener.js'
 import type { TlsServerSettings } from '#cluster/tls.js'
 import { MemoryHandler } from './memory-handler.js'
 
-const IDENTITY: Hello = { ...VERSIONS, node: 1, generation: 1, disk: 'd', cluster: 'c' }
+const IDENTITY: Hello = { ...VERSIONS, node: 1, generation: 1, disk: 'd', cluster: 'c', features: KNOWN_FEATURES }
 /** The port adds what it is capable of. */
 export const NODE_HELLO: Hello = { ...IDENTITY, readsPastPolls: true }
 

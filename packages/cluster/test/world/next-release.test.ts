@@ -5,10 +5,8 @@ import { clientLinks } from '#cluster/net/calls/ask-cluster.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
 import { Links } from '#cluster/net/links.js'
 import { type NodeMessage, PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
-import { SHORT } from '#cluster/net/wire/short-messages.js'
 import { NodeMembership } from '#cluster/node/membership/membership.js'
 import { quietCluster } from './quiet-cluster.js'
-import { SimulatedSocket } from './sockets.js'
 import type { World, WorldNode } from './world.js'
 
 afterEach(() => void vi.restoreAllMocks())
@@ -53,22 +51,6 @@ test('nodes tolerate unknown fields and messages during a rolling upgrade and a 
     await requireNew(node)
   }
   expect(lines.join('\n')).not.toContain('refuses')
-})
-
-test('the short message format is not used with a node of protocol version 4, but is still used between the other nodes', async () => {
-  const { hello } = NodeMembership.prototype
-  vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
-    const own = hello.call(this)
-    return own.node === 3 ? { ...own, version: 4 } : own
-  })
-  const writes = vi.spyOn(SimulatedSocket.prototype, '_write')
-  const { world, requireNew } = await quietCluster(3)
-  for (const node of world.nodes) await requireNew(node)
-  const ways = writes.mock.calls.flatMap(([piece], index) => {
-    const { owner, dialledNode } = writes.mock.contexts[index] as SimulatedSocket
-    return dialledNode !== 0 && piece[8] === SHORT ? [`${owner.host}>${dialledNode}`] : []
-  })
-  expect(new Set(ways)).toEqual(new Set(['1>2', '2>1']))
 })
 
 test('a node of an incompatible later release is refused, and can be rolled back', async () => {

@@ -1,7 +1,6 @@
 // The world checks every `refresh` that resolves; see `quorum-reads.ts`.
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { NodeMembership } from '#cluster/node/membership/membership.js'
 import { quietCluster } from './quiet-cluster.js'
 import type { World, WorldNode } from './world.js'
 
@@ -104,24 +103,4 @@ test('a node can check its metadata right after its restart', async () => {
     await world.pass(60_000, () => node.node !== undefined)
     for (const each of world.serving) await world.settled('the refresh', refreshAt(each))
   }
-})
-
-test('nodes of protocol version 5 are not asked for their log ends', async () => {
-  const { hello } = NodeMembership.prototype
-  vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
-    const own = hello.call(this)
-    return own.node === 3 ? own : { ...own, version: 5 }
-  })
-  const { world } = await quietCluster(3)
-  const [first, second, upgraded] = world.nodes
-  const calls = [first, second].map(({ node }) => vi.spyOn(node!.parts.dispatcher, 'answer'))
-  expect(await isQuick(world, upgraded)).toBe(false)
-  upgraded.isHanging = true
-  await change(world, first, 'zone/north')
-  await expectToWait(world, upgraded, 'zone/north', () => {
-    upgraded.isHanging = false
-  })
-  const names = calls.flatMap(({ mock }) => mock.calls.map(([name]) => name))
-  expect(names).toContain('readIndex')
-  expect(names).not.toContain('raftEnd')
 })

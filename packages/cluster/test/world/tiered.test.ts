@@ -366,10 +366,6 @@ test('nothing is uploaded until all members are configured with the store, and f
 
   expect(await restart(one, { store: undefined })).toContain(`keeps records in the object store ${STORE_URL}`)
   expect(await restart(one, { store: 's3://bucket/empty' })).toContain('start node 1 with that store')
-  // The node's file now contains a message that would make an earlier release exit.
-  const file = one.disk.open('/data/node-1/node.json', 'read')
-  const text = Buffer.alloc(4096)
-  expect(JSON.parse(text.toString('utf8', 0, file.read(text, 0, text.length, 0))).excluded).toContain('cannot read')
   for (const url of [undefined, 's3://bucket/empty']) {
     const joining = world.add(false, { flags: { store: url }, isWanted: false })
     await world.until('the request is refused', () =>
