@@ -31,12 +31,8 @@ export function wireThread(
   parts: {
     threads: (transport: LaneTransport) => Threads
     walrus?: () => unknown
-    /** Default: an evented loop. */
-    Loop?: new (
-      memory: ActorMemory,
-      transport: LaneTransport,
-      run: () => void,
-    ) => Loop
+    /** Default: an evented loop that never blocks, as the application's threads need. */
+    makeLoop?: (transport: LaneTransport, run: () => void) => Loop
   },
 ): ThreadRuntime {
   // The parts refer to each other. None of these callbacks runs before the kernel exists.
@@ -51,7 +47,8 @@ export function wireThread(
     },
     { addressOf: (value) => kernel!.addressOf(value), refTo: (address) => kernel!.refTo(address) },
   )
-  const loop: Loop = new (parts.Loop ?? EventedLoop)(memory, transport, () => kernel!.run())
+  const run = (): void => kernel!.run()
+  const loop = parts.makeLoop?.(transport, run) ?? new EventedLoop(memory, transport, run)
   kernel = makeKernel(new ThreadServices(transport, loop, parts.threads(transport), parts.walrus))
   return { kernel, transport, loop }
 }
