@@ -99,7 +99,9 @@ export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...PROCESS_BUDGETS, ...START_BUD
 /** Runs a program of this folder, and parses its output. @param {string} file @param {string[]} words @param {object} [env] */
 async function outputOf(file, words, env) {
   const program = ['--no-opt', '--no-maglev', fileURLToPath(new URL(file, import.meta.url)), ...words]
-  const { stdout } = await promisify(execFile)(process.execPath, program, { env: { ...process.env, ...env } })
+  // V8 counts calls imprecisely in code from a compile cache.
+  const options = { env: { ...process.env, NODE_COMPILE_CACHE: undefined, ...env } }
+  const { stdout } = await promisify(execFile)(process.execPath, program, options)
   return JSON.parse(stdout)
 }
 

@@ -10,7 +10,6 @@ import { warnOfFailures } from '../log/host/event-warnings.js'
 import { LargeBatches } from '../log/lanes/large-batches.js'
 import type { WriterStart, WriterThreads } from '../log/write/writer-threads.js'
 import { loadPart } from '../runtime/load-part.js'
-import { HEADER_STATE_AT, STATE_CLOSED } from '../runtime/memory/layout.js'
 import { SharedMemory } from '../runtime/memory/shared-memory.js'
 import { loadModule } from '../runtime/threads/module-loader.js'
 import type { ActorDefinition } from '../system/kernel/definition.js'
@@ -103,8 +102,9 @@ export class KitProcess {
 
   /** Call this once the process's promises have settled. Later calls are refused with `CLOSED`, but pending calls are not woken. */
   release(): void {
-    Atomics.store(this.#host.memory.words, HEADER_STATE_AT, STATE_CLOSED)
+    this.#host.memory.markClosed()
     this.#host.groups.close()
+    this.#system.release()
   }
 }
 

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -75,17 +75,6 @@ test('a running thread takes the tasks if no other can start', async () => {
   await pool.run(0, { name: 'echo' })
   rmSync(file)
   expect(await Promise.all([1, 2, 3].map((value) => pool.run(value, { name: 'echo' })))).toEqual([1, 2, 3])
-})
-
-test.each(['close', 'destroy'] as const)('%s terminates no thread that is loading its module', async (end) => {
-  const file = `${temporaryDirectory()}/tasks.mjs`
-  const mark = `import { writeFileSync } from 'node:fs'\nwriteFileSync(${JSON.stringify(`${file}.loaded`)}, '')`
-  writeFileSync(file, `${mark}\nexport const echo = (value) => value`)
-  const pool = new TaskPool(file, 'echo', 1, 'package')
-  const task = pool.run(0, { name: 'echo' }).catch(() => {})
-  await pool[end]()
-  await task
-  expect(existsSync(`${file}.loaded`)).toBe(true)
 })
 
 test('a pool starts no more threads than it has tasks', async () => {

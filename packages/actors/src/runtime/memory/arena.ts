@@ -1,6 +1,9 @@
-import { ARENA_BITS_AT, ARENA_CHUNK_BYTES } from './layout.js'
+import { ARENA_BITS_AT, ARENA_CHUNK_BYTES, ARENA_USED_AT } from './layout.js'
 
 const WORD_BITS = 32
+
+/** Buffers that V8 counts in place of the arenas, and that live as long. Their pages are never touched. */
+const standIns = new WeakMap<Arena, ArrayBuffer>()
 
 /**
  * A lock-free allocator of runs of chunks in the shared arena, for any thread. Each chunk has one bit, set by compare-and-exchange. A run
@@ -24,7 +27,10 @@ export class Arena {
   take(bytes: number): number {
     const count = Math.ceil(bytes / ARENA_CHUNK_BYTES)
     const first = count <= WORD_BITS ? this.#takeWithinWord(count) : this.#takeWords(Math.ceil(count / WORD_BITS))
-    return first < 0 ? -1 : first * ARENA_CHUNK_BYTES
+    if (first < 0) return -1
+    const usedAt = this.#bitsAt + ARENA_USED_AT
+    this.#words[usedAt] = Math.max(this.#words[usedAt], (first + count) * ARENA_CHUNK_BYTES)
+    return first * ARENA_CHUNK_BYTES
   }
 
   /** Frees a run. `at` and `bytes` must match the allocation. */
@@ -37,6 +43,19 @@ export class Arena {
       return
     }
     for (let index = 0; index < Math.ceil(count / WORD_BITS); index++) Atomics.store(this.#words, word + index, 0)
+  }
+
+  /**
+   * Tells V8 how much memory it would free by collecting this arena. Call it when the log or the actor system has closed. V8 does not count
+   * shared memory, so a process that opens one log after another would otherwise keep the pages of all of them.
+   */
+  retire(): void {
+    const bytes = this.#words[this.#bitsAt + ARENA_USED_AT]
+    try {
+      standIns.set(this, new ArrayBuffer(bytes, { maxByteLength: bytes }))
+    } catch {
+      // Address space is short, and V8 has already collected what it could.
+    }
   }
 
   get bytes(): number {

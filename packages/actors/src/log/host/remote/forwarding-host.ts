@@ -20,7 +20,6 @@ import {
   HEADER_FORWARDED_AT,
   HEADER_STATE_AT,
   PARTITIONS_OPEN_MAX,
-  STATE_CLOSED,
   STATE_CLOSING,
 } from '../../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../../runtime/memory/shared-memory.js'
@@ -585,7 +584,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
       await this.#writer.stop()
     } finally {
       this.#writer.refuseAll(encodeRefusal('closed'))
-      Atomics.store(words, HEADER_STATE_AT, STATE_CLOSED)
+      this.memory.markClosed()
       wakeAll(this.memory, this.#slots.used)
     }
   }

@@ -12,7 +12,6 @@ import {
   WatermarkPlaces,
 } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
-import { HEADER_STATE_AT, STATE_CLOSED } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { performance } from '../../../runtime/timers.js'
 import { storeFencedError } from '../../common/errors.js'
@@ -104,7 +103,7 @@ export async function openFiles(
 export async function closeFiles({ memory, partitions, pool, lock }: HostFiles): Promise<void> {
   try {
     const ends = await partitions.stop()
-    Atomics.store(memory.words, HEADER_STATE_AT, STATE_CLOSED)
+    memory.markClosed()
     wakeAll(memory, partitions.slots)
     for (const end of ends) if (end.status === 'rejected') throw end.reason
   } finally {

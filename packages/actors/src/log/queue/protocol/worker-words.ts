@@ -30,7 +30,7 @@ export class WorkerWords {
 
   constructor(words: Int32Array) {
     this.#words = words
-    this.#doubles = new Float64Array(words.buffer)
+    this.#doubles = new Float64Array(words.buffer, 0, words.length >>> 1)
   }
 
   /** Returns -1 if all words are in use. The worker's jobs are then never withdrawn. */

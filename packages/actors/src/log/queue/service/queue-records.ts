@@ -15,6 +15,7 @@ import {
   readRecord,
   WalrusError,
 } from '@walrus-log/core'
+import { noteCopy } from '../../../runtime/memory/copies.js'
 import type { JobRecord, QueueBatches, QueueLog } from '../protocol/messages.js'
 import type { NewJob } from './job-table.js'
 import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-format.js'
@@ -66,8 +67,11 @@ export class Scanned {
     const { region } = this
     if (!isKept) return region.bytes.subarray(at, at + length)
     const copy = Buffer.allocUnsafe(length)
-    // `fill` is a `memcpy`. Other copies from shared memory go byte by byte.
-    if (length > SHORT_BYTES) return copy.fill(region.view(at, length))
+    if (length > SHORT_BYTES) {
+      noteCopy(length)
+      // `fill` is a `memcpy`. Other copies from shared memory go byte by byte.
+      return copy.fill(region.view(at, length))
+    }
     for (let index = 0; index < length; index++) copy[index] = region.u8[at + index]
     return copy
   }
