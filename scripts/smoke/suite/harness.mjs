@@ -105,10 +105,10 @@ export async function until(condition, check) {
   }
 }
 
-/** @template T @param {import('walrus-log').Topic<T>} topic */
-export async function valuesOf(topic) {
+/** @template T @param {import('walrus-log').Topic<T>} topic @param {import('walrus-log').ReadOptions} [options] */
+export async function valuesOf(topic, options) {
   const values = []
-  for await (const batch of topic.read()) for (const { value } of batch) values.push(value)
+  for await (const batch of topic.read(options)) for (const { value } of batch) values.push(value)
   return values
 }
 

@@ -50,9 +50,13 @@ export async function maintainBesideReader(writerOptions, readerOptions) {
   }
 
   const [trimmed, compressed, compacted] = await Promise.all(
-    topics.map(async (topic) => (await valuesOf(topic)).map((value) => /** @type {[number]} */ (value)[0])),
+    topics.map(async (topic) => {
+      // Retention may still be at work, and would fail a read that it overtakes.
+      const values = await valuesOf(topic, topic.name === 'trimmed' ? { from: all.length - KEYS } : {})
+      return values.map((value) => /** @type {[number]} */ (value)[0])
+    }),
   )
-  assert.deepEqual(trimmed.slice(-KEYS), all.slice(-KEYS))
+  assert.deepEqual(trimmed, all.slice(-KEYS))
   assert.deepEqual(compacted.slice(-KEYS), all.slice(-KEYS))
   assert.deepEqual(compressed, all)
   assert.deepEqual(
