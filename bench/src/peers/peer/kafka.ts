@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Peer, ServerPlan } from '../peer.js'
 import { freePort } from '../run/child.js'
@@ -90,11 +90,15 @@ async function format(classPath: string, properties: string, directory: string):
   if (formatted === undefined) {
     const words = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties]
     await promisify(execFile)('java', words)
-    formatted = readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))])
+    formatted = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+      .filter((name) => statSync(join(directory, name)).isFile())
+      .map((name) => [name, readFileSync(join(directory, name))])
     return
   }
-  mkdirSync(directory)
-  for (const [name, bytes] of formatted) writeFileSync(join(directory, name), bytes)
+  for (const [name, bytes] of formatted) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true })
+    writeFileSync(join(directory, name), bytes)
+  }
 }
 
 function brokerProperties(directory: string, port: number, controllerPort: number): string {
