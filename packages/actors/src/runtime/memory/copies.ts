@@ -4,35 +4,45 @@
 // copies large records allocates few objects, so 64 MiB of dead buffers come first, and those start a major collection
 // (nodejs/node#61967). This file can go once Node has V8's fix.
 
-/** The young generation must fill up within this many bytes of copies. That is half of what starts a major collection. */
+/** The young generation must fill up before this many bytes of buffers have been allocated. */
 const PERIOD_BYTES = 32 * 1024 * 1024
-/** How many bytes are copied between two looks at the heap. */
+/** It is topped up after this many. */
 const STEP_BYTES = PERIOD_BYTES / 16
+/** V8 is asked for the size of all buffers after this many bytes of noted copies. Sockets and libraries make several more for each. */
+const CHECK_BYTES = STEP_BYTES / 4
 /** An array of this length takes 32 KiB, which is small enough for the young generation's ordinary space. */
 const GARBAGE_LENGTH = 4096
 const GARBAGE_BYTES = 8 * GARBAGE_LENGTH
 
-const young = { copiedBytes: 0, usedBytes: 0, garbage: [] as unknown[] }
+let copiedBytes = 0
+/** The sizes of all buffers and of the young generation's objects, after the last step. */
+const last = { bufferBytes: Number.POSITIVE_INFINITY, youngBytes: 0, garbage: [] as unknown[] }
 
 /** Call this after copying a record, a job or a message into a new buffer. */
 export function noteCopy(bytes: number): void {
-  young.copiedBytes += bytes
-  if (young.copiedBytes >= STEP_BYTES) fillYoungGeneration()
+  copiedBytes += bytes
+  if (copiedBytes >= CHECK_BYTES) maybeFillYoungGeneration()
 }
 
-/** Allocates garbage until the young generation has kept pace with the copies. */
-function fillYoungGeneration(): void {
-  const share = Math.min(young.copiedBytes / PERIOD_BYTES, 1)
-  young.copiedBytes = 0
+/** Allocates garbage until the young generation has kept pace with the buffers. */
+function maybeFillYoungGeneration(): void {
+  copiedBytes = 0
   if ('bun' in process.versions) return
-  const spaces = process.getBuiltinModule('node:v8').getHeapSpaceStatistics()
-  const space = spaces.find(({ space_name }) => space_name === 'new_space')
-  if (space === undefined) return
-  const { space_used_size: usedBytes, space_available_size: freeBytes } = space
-  // If less is used than at the last look, there has just been a collection.
-  const grownBytes = usedBytes - young.usedBytes
-  const missingBytes = grownBytes < 0 ? 0 : Math.max(share * (usedBytes + freeBytes) - grownBytes, 0)
-  for (let bytes = GARBAGE_BYTES; bytes <= missingBytes; bytes += GARBAGE_BYTES)
-    young.garbage = new Array(GARBAGE_LENGTH)
-  young.usedBytes = usedBytes + missingBytes
+  const v8 = process.getBuiltinModule('node:v8')
+  const bufferBytes = v8.getHeapStatistics().external_memory
+  last.bufferBytes = Math.min(last.bufferBytes, bufferBytes)
+  const newBytes = bufferBytes - last.bufferBytes
+  if (newBytes < STEP_BYTES) return
+  const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+  if (young === undefined) return
+  const { space_used_size: usedBytes, space_available_size: freeBytes } = young
+  const dueBytes = Math.min(newBytes / PERIOD_BYTES, 1) * (usedBytes + freeBytes)
+  // If less is used than after the last step, a collection has emptied the generation since.
+  const grownBytes = usedBytes < last.youngBytes ? usedBytes : usedBytes - last.youngBytes
+  last.bufferBytes = bufferBytes
+  last.youngBytes = usedBytes
+  for (let left = dueBytes - grownBytes; left >= GARBAGE_BYTES; left -= GARBAGE_BYTES) {
+    last.garbage = new Array(GARBAGE_LENGTH)
+    last.youngBytes += GARBAGE_BYTES
+  }
 }
