@@ -195,17 +195,6 @@ function openLogFile(name: string): number {
   }
 }
 
-/**
- * Lets a heap triple between full collections, which is within V8's usual range. A node has small heaps and many buffers, so V8 would
- * otherwise run several full collections per second. V8 rereads the flag after each collection. Call this only once the node is ready,
- * because threads that start after a flag change cannot use Node's code cache.
- */
-async function spaceOutFullCollections(): Promise<void> {
-  if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return
-  const { setFlagsFromString } = await import('node:v8')
-  setFlagsFromString('--heap-growing-percent=200')
-}
-
 async function run(
   options: ServeOptions,
   context: CommandContext,
@@ -237,7 +226,6 @@ async function run(
   context.stdout.line(options.logFormat === 'json' ? lineOf('info', ready, 'ready') : ready)
   const stopped = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
   try {
-    await spaceOutFullCollections()
     if (!signal.aborted) await Promise.race([stopped, node.excluded])
     log('stopping: handing over leases, answering what was accepted')
   } finally {
