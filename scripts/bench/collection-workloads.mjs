@@ -28,6 +28,8 @@ async function counted(work) {
   await work()
   await pause()
   writeSync(1, '\nEND\n')
+  // Shows that a collection would have been counted.
+  globalThis.gc?.()
 }
 
 /** @param {number} count @param {(index: number) => Promise<unknown>} step */

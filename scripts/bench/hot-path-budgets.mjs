@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { collectionCosts } from './collection-costs.mjs'
 import { startCosts } from './start-costs.mjs'
 import { countersEnv } from './thread-counters.mjs'
 
@@ -93,8 +94,24 @@ export const START_BUDGETS = {
   'walrus topics': { threads: 0, syncs: 0, files: 30, kilobytes: 1900 },
 }
 
+/**
+ * The major garbage collections of all threads, in a workload of collection-workloads.mjs. One takes a second in a large application.
+ *
+ * @type {Record<string, Record<'collections', number>>}
+ */
+export const COLLECTION_BUDGETS = {
+  '12 logs': { collections: 2 },
+  '12 test kits': { collections: 2 },
+  "6 actors' threads": { collections: 1 },
+  '6 attached workers': { collections: 1 },
+  'a slow read of 200 MB': { collections: 2 },
+  '400 MB for each': { collections: 2 },
+  '400 MB of jobs': { collections: 2 },
+  '400 MB of replies': { collections: 2 },
+}
+
 /** @type {Record<string, Record<string, number>>} */
-export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...PROCESS_BUDGETS, ...START_BUDGETS }
+export const BUDGETS = { ...ONE_THREAD_BUDGETS, ...PROCESS_BUDGETS, ...START_BUDGETS, ...COLLECTION_BUDGETS }
 
 /** Runs a program of this folder, and parses its output. @param {string} file @param {string[]} words @param {object} [env] */
 async function outputOf(file, words, env) {
@@ -122,6 +139,7 @@ const runs = {}
 /** @param {string} build the root of a built tree @param {string} name @returns {Promise<Record<string, number>>} */
 export async function costsOf(build, name) {
   if (name in START_BUDGETS) return startCosts(build, name)
+  if (name in COLLECTION_BUDGETS) return collectionCosts(build, name)
   if (name in ONE_THREAD_BUDGETS) return outputOf('./hot-path-costs.mjs', [build, name])
   const names = SHARED_RUNS.find((shared) => shared.includes(name)) ?? [name]
   const key = [build, ...names].join()

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { threadFlags } from '#actors/runtime/threads/thread-flags.js'
 import { program, run } from './program.js'
 
@@ -68,4 +68,21 @@ test("a preload runs only in the main thread and in actors' threads, and its mes
   const output = run([], url('main.js'))
   vi.unstubAllEnvs()
   expect(output).toEqual(['preload\npreload', ''])
+})
+
+test("an actor's thread uses the compile cache that the application has enabled", () => {
+  vi.stubEnv('NODE_COMPILE_CACHE', undefined)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const file = program({
+    'actor.js': `import { getCompileCacheDir } from 'node:module'
+      import { defineActor } from 'walrus-log'
+      export default defineActor(() => ({ cache: () => getCompileCacheDir() }))`,
+    'main.js': `import { enableCompileCache, getCompileCacheDir } from 'node:module'
+      import { ActorSystem } from 'walrus-log'
+      enableCompileCache('cache')
+      await using system = await ActorSystem.start()
+      const cache = await (await system.spawn(new URL('actor.js', import.meta.url))).ask.cache()
+      console.log(typeof cache, cache === getCompileCacheDir())`,
+  })
+  expect(run([], file('main.js'))).toEqual(['string true', ''])
 })
