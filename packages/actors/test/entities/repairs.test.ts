@@ -246,7 +246,7 @@ describe('while the entity type is not running', () => {
       stored.delete('a', { signal }),
     ].map((call) => call.then(String, (error) => error.field ?? error.code))
     expect((await Promise.all(refusals)).join(' ')).toBe(
-      'READ_ONLY READ_ONLY name timeout only limit aborted aborted aborted aborted',
+      'READ_ONLY READ_ONLY name timeoutMs only limit aborted aborted aborted aborted',
     )
   })
 })
