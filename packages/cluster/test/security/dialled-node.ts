@@ -1,3 +1,4 @@
+import { KNOWN_FEATURES } from '@walrus-log/core'
 import type { NodeMachine } from '#cluster/machine.js'
 import { ClientConnections } from '#cluster/net/client-connections.js'
 import { Links, type LinksOptions } from '#cluster/net/links.js'
@@ -13,6 +14,7 @@ import { startListener } from '#cluster/text/listener.js'
 
 export const greetingOf = (node: number, generation = 1): Hello => ({
   ...VERSIONS,
+  features: KNOWN_FEATURES,
   node,
   generation,
   disk: 'd',
