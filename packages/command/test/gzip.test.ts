@@ -79,7 +79,7 @@ describe('--resume', () => {
     expect((await values()).sort()).toEqual(lines.sort())
   })
 
-  it('continues in the middle of a gzip file after an interruption', async () => {
+  it('continues in the middle of a gzip file after an interruption', { tags: 'deep' }, async () => {
     const { write, run, values } = setUp()
     const lines = linesOf(100_000)
     write('a.log.gz', gzipSync(textOf(lines)))

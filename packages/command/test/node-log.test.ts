@@ -43,22 +43,26 @@ test("a full pipe does not block the node's logging, and dropped lines are repor
 const hasScript = spawnSync('script', ['--version']).stdout?.includes('util-linux') === true
 const CTRL_S = '\x13'
 
-test.runIf(hasScript)('a node exits on SIGTERM even while output to its terminal is paused', async () => {
-  const cwd = temporaryDirectory()
-  const command = 'read line; echo $$ >out; exec "$NODE" "$WALRUS" serve --client-port 0 --raft-port 0 >>out'
-  const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, WALRUS: commandFile }
-  const terminal = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], { cwd, env })
-  const ended = once(terminal, 'exit')
-  // Killing the terminal sends SIGHUP to the node.
-  onTestFinished(() => void terminal.kill('SIGKILL'))
-  terminal.stdin.write(`${CTRL_S}\n`)
-  const pid = await until(
-    'it is ready',
-    async () => /^(\d+)\n.*is ready/.exec(readFileSync(path.join(cwd, 'out'), 'utf8'))?.[1],
-  )
-  process.kill(Number(pid), 'SIGTERM')
-  expect(await ended).toEqual([0, null])
-})
+test.runIf(hasScript)(
+  'a node exits on SIGTERM even while output to its terminal is paused',
+  { tags: 'deep' },
+  async () => {
+    const cwd = temporaryDirectory()
+    const command = 'read line; echo $$ >out; exec "$NODE" "$WALRUS" serve --client-port 0 --raft-port 0 >>out'
+    const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, WALRUS: commandFile }
+    const terminal = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], { cwd, env })
+    const ended = once(terminal, 'exit')
+    // Killing the terminal sends SIGHUP to the node.
+    onTestFinished(() => void terminal.kill('SIGKILL'))
+    terminal.stdin.write(`${CTRL_S}\n`)
+    const pid = await until(
+      'it is ready',
+      async () => /^(\d+)\n.*is ready/.exec(readFileSync(path.join(cwd, 'out'), 'utf8'))?.[1],
+    )
+    process.kill(Number(pid), 'SIGTERM')
+    expect(await ended).toEqual([0, null])
+  },
+)
 
 test.skipIf(!existsSync('/dev/full'))('a full disk is reported once, and logging continues', async () => {
   const file = openSync('/dev/full', 'a')

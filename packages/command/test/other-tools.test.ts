@@ -93,7 +93,7 @@ async function atTerminal(words: string[]): Promise<string> {
   return text
 }
 
-it("a record's control characters are escaped only when it is printed to a terminal", async () => {
+it("a record's control characters are escaped only when it is printed to a terminal", { tags: 'deep' }, async () => {
   const cluster = ['--cluster', (await startNode()).addresses.client]
   const value = 'a\u001b]0;title\u0007\u009b2Jb'
   await walrus(['register', 't', ...cluster])

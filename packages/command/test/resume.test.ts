@@ -91,7 +91,7 @@ describe('an ingest that is killed', () => {
     expect(again.summary).toMatchObject({ records: 0, resumed: count, verified: true, appendedTo: count })
   })
 
-  it('resumes with several log files that were renamed and appended to in between', async () => {
+  it('resumes with several log files that were renamed and appended to in between', { tags: 'deep' }, async () => {
     const random = randomOf('kill the ingest of logs')
     const { dir, file } = setUp({ 'app.log.1': lines(3_000, 0, 1600), 'app.log': lines(3_000, 3_000, 1600) })
     const common = ['--resume', '--topic', 'app', '--partitions', '2', '--durability', 'os']
@@ -107,7 +107,7 @@ describe('an ingest that is killed', () => {
     expect(numbers(await valuesOf(dir, 'app'))).toEqual(range(8_000))
   })
 
-  it('keeps the order of each key', async () => {
+  it('keeps the order of each key', { tags: 'deep' }, async () => {
     const random = randomOf('kill the ingest of keys')
     const count = 10_000
     const { dir, file } = setUp({ 'a.ndjson': lines(count, 0, 1300) })

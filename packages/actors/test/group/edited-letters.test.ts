@@ -121,7 +121,7 @@ async function editAgain(directory: string) {
   return [redriven, await received(await walrus.topic('jobs'), 'g')]
 }
 
-test('a restored backup has an edit with its mark, or neither', { tags: 'deep' }, async () => {
+test('a restored backup has an edit with its mark, or neither', async () => {
   const [directory, before, during, after] = [0, 1, 2, 3].map(temporaryDirectory)
   collectWarnings()
   const walrus = await openLog(directory, FAULTY)
@@ -144,7 +144,7 @@ test.each<[string, Omit<TopicFault, 'action'>, unknown[]]>([
   ['before its commit', { topic: '__cursors', call: 'write', at: 2 }, [1, ['B', 'second']]],
   ['between its commit and its append', { topic: 'jobs', call: 'write' }, [0, ['B', 'first']]],
   ['after its append', { topic: 'jobs', call: 'after write' }, [0, ['B', 'first']]],
-])('an edit that is killed %s takes effect whole or not at all', { tags: 'deep' }, async (_when, fault, expected) => {
+])('an edit that is killed %s takes effect whole or not at all', async (_when, fault, expected) => {
   const directory = temporaryDirectory()
   const first = await openLog(directory)
   await failed(['a', 'b'], first, 'jobs')

@@ -128,7 +128,9 @@ describe('a process', () => {
     expect([messages, code]).toEqual([['acknowledged'], 0])
   })
 
-  test('that never closes its log still exits by itself, and loses nothing that was acknowledged or sent', async () => {
+  test('that never closes its log still exits by itself, and loses nothing that was acknowledged or sent', {
+    tags: 'deep',
+  }, async () => {
     const directory = temporaryDirectory()
     for (const writers of ['threads', 'inline']) {
       for (const mode of ['forget', 'forget and send']) {

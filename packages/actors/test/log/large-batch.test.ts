@@ -108,7 +108,7 @@ test('large batches can be appended from a worker thread', async () => {
   await expectValues(topic, [3 * MIB, 4 * MIB])
 })
 
-test('each large batch is stored once when its writer dies and restarts', async () => {
+test('each large batch is stored once when its writer dies and restarts', { tags: 'deep' }, async () => {
   const walrus = await openLog(undefined, { ...tight, fileSystem: Faults.fileSystem, durability: 'disk' })
   for (const [at, when] of [
     [1, 'before'],
@@ -133,7 +133,7 @@ test('each large batch is stored once when its writer dies and restarts', async 
   }
 })
 
-test('kill -9 during a write stores a large batch completely or not at all', async () => {
+test('kill -9 during a write stores a large batch completely or not at all', { tags: 'deep' }, async () => {
   const directory = temporaryDirectory()
   for (let kill = 0; kill < timesOf(2, 6); kill++) {
     const child = startProcess('large-batches', { directory, ...tight })

@@ -11,7 +11,7 @@ test.for<[string, Fault]>([
   ['a failed sync', { action: 'EIO', at: 2, kinds: ['sync'] }],
   ['the death of the writer before a write', { action: 'exit 1', at: 2, kinds: ['write'] }],
   ['the death of the writer after a write', { action: 'exit 1', at: 2, kinds: ['write'], when: 'after' }],
-])('each job runs once despite %s', { tags: 'deep' }, async ([, fault]) => {
+])('each job runs once despite %s', async ([, fault]) => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
   const options = { durability: 'disk', writerThreadsMax: 1, fileSystem: Faults.fileSystem } as const

@@ -30,10 +30,13 @@ async function check(mode: Mode, seeds: number, expected: string[]): Promise<voi
 test('a queue keeps its invariants through crashes, lost messages and failing workers', () =>
   check('intact', 30, [...EFFECTS, 'append: late', 'append: crash', 'repeated request', 'clock jump']))
 
-test('a queue that loses its end goes back to a consistent state', () => check('lost end', 10, ['lost end']))
+test('a queue that loses its end goes back to a consistent state', { tags: 'deep' }, () =>
+  check('lost end', 10, ['lost end']),
+)
 
-test('damage loses only the jobs that it hits, and stops no others', () =>
-  check('damage', 10, ['damaged job', 'damaged entry']))
+test('damage loses only the jobs that it hits, and stops no others', { tags: 'deep' }, () =>
+  check('damage', 10, ['damaged job', 'damaged entry']),
+)
 
 test('replacements, removals, schedules and hooks keep their promises through crashes and lost messages', async () => {
   const seeds = 30

@@ -6,7 +6,9 @@ import { WorldStory } from '../world/world-story.js'
 import { append, ConnectedProgram } from './connected-program.js'
 import { Programs, settingOf } from './programs.js'
 
-test('acknowledged records are kept and handled by the consumer group under random faults', async () => {
+test('acknowledged records are kept and handled by the consumer group under random faults', {
+  tags: 'deep',
+}, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'programs' }, async (seed, counts, trace) => {
     const story = maybeSecured(seed, new WorldStory(seed, trace))
     await story.run((world) => new Programs(world))

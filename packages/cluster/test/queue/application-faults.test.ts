@@ -4,7 +4,6 @@ import { randomOf } from '../../../core/test/support/random.js'
 import { ApplicationStory } from './application-story.js'
 import { inKit, onCluster, onPlainLog, onSharedLog, type Play, type Stage } from './stages.js'
 
-const DEEP = { tags: 'deep' }
 const WRITES = ['page', 'add', 'transaction', 'append', 'schedule', 'save'] as const
 
 /** The seeds take turns among the stages, of which each comes with its number of processes. */
@@ -30,9 +29,8 @@ test('no job fails for a full disk, and those that need no room go on', () =>
 test('dead letters and hooks wait for room', () =>
   check(ONE_HOST, (story, processes) => story.withFullDisk(processes, 30_000, [], 12)))
 
-test('no job fails for the full disks of a cluster', DEEP, () =>
-  check([[onCluster, 2]], (story, processes) => story.withFullDisk(processes, 15_000, ['page', 'add'], 0)),
-)
+test('no job fails for the full disks of a cluster', () =>
+  check([[onCluster, 2]], (story, processes) => story.withFullDisk(processes, 15_000, ['page', 'add'], 0)))
 
 test('kills during a long job hold up no other job', () =>
   check([[onSharedLog, 1]], (story) => story.withKillsDuringLongJob(false)))

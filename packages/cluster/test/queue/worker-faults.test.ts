@@ -20,13 +20,11 @@ test('several crashing jobs in the only process fail, and no healthy one', () =>
     (seed % 3 === 0 ? onPlainLog : inKit)((stage) => new WorkerStory(stage, random).withBadJobs('crash', 0)),
   ))
 
-test('several crashing jobs among processes fail, and no healthy one', { tags: 'deep' }, () =>
-  check(4, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('crash', 1 + below(random, 3)))),
-)
+test('several crashing jobs among processes fail, and no healthy one', () =>
+  check(4, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('crash', 1 + below(random, 3)))))
 
-test('jobs that block their threads for good time out, and their neighbours lose no attempt', { tags: 'deep' }, () =>
-  check(3, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('block', 1 + below(random, 2)))),
-)
+test('jobs that block their threads for good time out, and their neighbours lose no attempt', () =>
+  check(3, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('block', 1 + below(random, 2)))))
 
 test('the jobs that a blocked thread has not started go to an idle worker each time', () =>
   check(4, (seed, random) => amongProcesses(seed, random, (story) => story.withBlockedApplication())))

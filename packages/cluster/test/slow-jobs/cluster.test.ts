@@ -6,7 +6,7 @@ import { FAULTS, type Fault, Story } from './story.js'
 // A killed worker of a cluster is no coordinator, and so has no successor.
 const faults = (Object.keys(FAULTS) as Fault[]).filter((fault) => !fault.includes('successor'))
 
-test.each(faults)('slow jobs on a cluster get through %s', { tags: 'deep' }, async (fault) => {
+test.each(faults)('slow jobs on a cluster get through %s', async (fault) => {
   // Only a pause affects the nodes, and three take longer to simulate.
   const size = fault.includes('pause') ? 3 : 1
   const { failed } = await runSeeds({ from: 1, seeds: 1, only: 'slow-jobs/cluster' }, (seed, _counts, trace) =>
@@ -15,6 +15,5 @@ test.each(faults)('slow jobs on a cluster get through %s', { tags: 'deep' }, asy
   expect(failed).toEqual([])
 })
 
-test('a job that was marked beside a crashing record runs alone, although it has never started', { tags: 'deep' }, () =>
-  onCluster(931442438, 1, (stage) => new Story(stage).tell('a record that crashes its worker')),
-)
+test('a job that was marked beside a crashing record runs alone, although it has never started', () =>
+  onCluster(931442438, 1, (stage) => new Story(stage).tell('a record that crashes its worker')))

@@ -3,11 +3,10 @@ import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { onSharedLog } from './stages.js'
 import { FAULTS, type Fault, Story } from './story.js'
 
-const COMMON: Fault[] = ['a rolling deploy', 'a kill', 'a record that crashes its worker', 'a pause of everything']
 const SEED_OF_HALT = 96
 
 for (const fault of Object.keys(FAULTS) as Fault[]) {
-  test(`slow jobs on a shared log get through ${fault}`, { tags: COMMON.includes(fault) ? [] : 'deep' }, async () => {
+  test(`slow jobs on a shared log get through ${fault}`, async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 1, only: 'slow-jobs/shared' }, (seed, _counts, trace) =>
       onSharedLog(seed, (stage) => new Story(stage, trace).tell(fault)),
     )
@@ -15,11 +14,8 @@ for (const fault of Object.keys(FAULTS) as Fault[]) {
   })
 }
 
-test(
-  'the jobs behind a crashing record wait only briefly for a slow job of the worker that gives it up',
-  { tags: 'deep' },
-  () => onSharedLog(931442439, (stage) => new Story(stage).tell('a record that crashes its worker')),
-)
+test('the jobs behind a crashing record wait only briefly for a slow job of the worker that gives it up', () =>
+  onSharedLog(931442439, (stage) => new Story(stage).tell('a record that crashes its worker')))
 
 test('a partition whose slow jobs overlap moves when they have ended', async () => {
   // Few seeds reach such a halt, and any change of the protocol shifts them. So it goes on from the last one that did.

@@ -66,7 +66,9 @@ function changedLog(): SimulatedDisk {
   return disk
 }
 
-test('a backup that dies at any call leaves either the old or the new backup, and the next run completes it', () => {
+test('a backup that dies at any call leaves either the old or the new backup, and the next run completes it', {
+  tags: 'deep',
+}, () => {
   const disk = changedLog()
   const seen = new Set<string>()
   for (let calls = 0, isDone = false; !isDone; calls++) {

@@ -123,7 +123,9 @@ describe('listenKafka', () => {
     expect(await exited).toEqual([0, null])
   })
 
-  test('restores idempotent producer state after kill -9, from both sealed and active segments', async () => {
+  test('restores idempotent producer state after kill -9, from both sealed and active segments', {
+    tags: 'deep',
+  }, async () => {
     const directory = temporaryDirectory()
     const before = await Walrus.open(directory)
     await before.topic('open', { durability: 'os' })

@@ -177,7 +177,7 @@ test('permissions are checked for the group and for each topic', async () => {
   expect([errorName(errorCode), committedOffset]).toEqual(['TOPIC_AUTHORIZATION_FAILED', -1])
 })
 
-test('cursors survive the trimming of the cursor log, and are included in backups', async () => {
+test('cursors survive the trimming of the cursor log, and are included in backups', { tags: 'deep' }, async () => {
   const { directory, walrus, kafka, group } = await setUp()
   const name = 'any/"text" ✓'
   const member = (await group(name).join()) as Member
@@ -203,7 +203,9 @@ test('cursors survive the trimming of the cursor log, and are included in backup
   expect((await client.send('DescribeGroups', { groups: [name] })).groups).toMatchObject([{ groupState: 'Empty' }])
 })
 
-test("a commit on a topic with 'store' durability is in the bucket before it is acknowledged", async () => {
+test("a commit on a topic with 'store' durability is in the bucket before it is acknowledged", {
+  tags: 'deep',
+}, async () => {
   const store = (await testStore()).options
   await using walrus = await Walrus.open(temporaryDirectory(), { store })
   await (await walrus.topic('jobs', { codec: 'utf8', durability: 'store' })).producer().appendBatch(['a', 'b'])

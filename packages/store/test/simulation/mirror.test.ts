@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import { hasEnoughSeeds, newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { runStory, runVanishingStory } from '../mirror/story.js'
 
-test('every commit restores to a consistent cut that includes all data reported as stored', async () => {
+test('every commit restores to a consistent cut that includes all data reported as stored', {
+  tags: 'deep',
+}, async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 8, only: 'simulation/mirror' }, runStory)
   expect(failed).toEqual([])
   if (!hasEnoughSeeds(counts, 8)) return
@@ -10,7 +12,9 @@ test('every commit restores to a consistent cut that includes all data reported 
   expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })
 
-test('after objects are lost, stored() resolves only once the bucket is restorable again', async () => {
+test('after objects are lost, stored() resolves only once the bucket is restorable again', {
+  tags: 'deep',
+}, async () => {
   const { failed, counts } = await runSeeds({ from: 1, seeds: 4, only: 'simulation/mirror' }, runVanishingStory)
   expect(failed).toEqual([])
   if (hasEnoughSeeds(counts, 4)) expect(counts.faults.get('object lost')).toBeGreaterThan(0)

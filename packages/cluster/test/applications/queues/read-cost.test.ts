@@ -10,7 +10,7 @@ const COUNT = 10_000
 test.each([
   ['100 tenants, each added together', false],
   ['mixed due times', true],
-] as const)('a node reads about its own bytes for each job: %s, restarted: %s', { tags: 'deep' }, (shape, restarts) =>
+] as const)('a node reads about its own bytes for each job: %s, restarted: %s', (shape, restarts) =>
   queueStory(1, async (scene) => {
     const { world } = scene
     const [node] = world.nodes

@@ -270,7 +270,7 @@ const FAULTS: Record<string, (workers: Workers, backlog: Backlog) => Promise<num
   },
 }
 
-test.each(Object.keys(FAULTS))('groups handle their backlog after %s', { tags: 'deep' }, async (fault) => {
+test.each(Object.keys(FAULTS))('groups handle their backlog after %s', async (fault) => {
   const options = fault.includes('object') ? { store: STORE } : {}
   const { failed } = await runSeeds({ from: 1, seeds: 1, only: 'progress/groups' }, (seed, _counts, trace) =>
     Backlog.tell(seed, options, trace, async (backlog) => {

@@ -235,7 +235,7 @@ const STORIES: Record<string, (application: Application, backlog: Backlog) => Pr
   },
 }
 
-test.each(Object.keys(STORIES))('handlers that use the log get through %s', { tags: 'deep' }, async (story) => {
+test.each(Object.keys(STORIES))('handlers that use the log get through %s', async (story) => {
   const { failed } = await runSeeds({ from: 1, seeds: 1, only: 'progress/handlers' }, (seed, _counts, trace) =>
     Backlog.tell(seed, {}, trace, async (backlog) => {
       const application = new Application(backlog)

@@ -227,7 +227,7 @@ const FAULTS: Record<string, (story: Story, backlog: Backlog) => Promise<void>> 
   },
 }
 
-test.each(Object.keys(FAULTS))('the mirror stores its backlog after %s', { tags: 'deep' }, async (fault) => {
+test.each(Object.keys(FAULTS))('the mirror stores its backlog after %s', async (fault) => {
   const { failed } = await runSeeds({ from: 1, seeds: 1, only: 'progress/mirror' }, (seed, _counts, trace) =>
     Backlog.tell(seed, { store: STORE }, trace, async (backlog) => {
       const story = new Story(backlog)
