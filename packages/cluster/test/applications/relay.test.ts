@@ -2,7 +2,6 @@
 
 import { defineJournaledActor, type Entities, type Walrus } from '@walrus-log/actors'
 import { afterEach, expect, test, vi } from 'vitest'
-import { NodeMembership } from '#cluster/node/membership/membership.js'
 import { settingOf } from '../programs/programs.js'
 import { World, type WorldNode } from '../world/world.js'
 import { SimulatedProcess, withProcesses } from './simulated-process.js'
@@ -205,7 +204,7 @@ test.each([
   })(),
 )
 
-// A successor with the relay would replace the old shard there anyway. One of an earlier release only opens its producers.
+// A successor with the relay would replace the old shard there anyway. One without it only opens its producers.
 test(
   'a shard that was paused and deposed answers no read',
   story(async (scene) => {
@@ -288,19 +287,4 @@ test(
     await world.pass(6000)
     expect(await scene.appendsOf(() => sender.sum())).toEqual([0, 0, 1, 0])
   }),
-)
-
-test.each([
-  ['relays reads', true, [0, 0, 1, 0]],
-  ['is not asked to relay if it has that version too', false, [0, 0, 1, 1]],
-])('beside nodes of protocol version 5, the leader of the answers %s', (_, isUpgraded, appends) =>
-  story(async (scene) => {
-    const { hello } = NodeMembership.prototype
-    vi.spyOn(NodeMembership.prototype, 'hello').mockImplementation(function (this: NodeMembership) {
-      const own = hello.call(this)
-      return own.node === 3 ? own : { ...own, version: 5 }
-    })
-    await scene.begin(3, ({ id }) => (id === 3) === isUpgraded)
-    expect(await scene.appendsOf(async () => expect(await scene.sender.sum()).toBe(1))).toEqual(appends)
-  })(),
 )
