@@ -81,7 +81,7 @@ export const ENTRIES = {
     ...below(`${ACTORS}/entities`, 'kill stray-errors'),
     ...below(`${ACTORS}/transaction`, 'crashes faults'),
     ...below(ACTORS, 'group/each-kill journal/kill subscription/kill system/environment transport/kill'),
-    `${CLUSTER}/shared/unwell`,
+    ...below(`${CLUSTER}/shared`, 'mirror unwell'),
     ...below(KAFKA, 'embedded/shortened offsets/clients-in-turn'),
     ...below(COMMAND, 'object-store secured'),
     'packages/console/test/secured',
@@ -94,7 +94,7 @@ export const LONG = [
   ...below('scripts/test', 'budgets collections guides package tutorial'),
   `${ACTORS}/queue/service-simulation`,
   `${CLUSTER}/nodes/rights`,
-  ...below(`${CLUSTER}/shared`, 'mirror simulation takeover'),
+  ...below(`${CLUSTER}/shared`, 'simulation takeover'),
   ...below('packages/console/test', 'lists page queues'),
 ]
 

@@ -36,8 +36,10 @@ it("the deep tier's steps run every deep test once, and the nightly jobs run eve
     run('test-deep.mjs', '--list', ...words)
       .stdout.trim()
       .split('\n')
-  const folders = stepsOf('--only', 'tests').map((line) => line.split(' ').at(-1))
-  const filesOfSteps = folders.map((folder) => filesOf('deep').filter((file) => file.startsWith(`${folder}/`)))
+  const folders = stepsOf('--only', 'tests').map((line) => line.replace(/.* /, ''))
+  const filesOfSteps = folders.map(
+    (folder) => run('test-slice.mjs', '--list', folder).stdout.match(/\S+\.test\.ts/g) ?? [],
+  )
   expect(filesOfSteps).not.toContainEqual([])
   expect([...filesOfSteps.flat(), TOOLCHAINS].sort()).toEqual(filesOf('deep').sort())
 
