@@ -1,6 +1,6 @@
 // Recognizes the tools that restart a program after each edit. Loaded only in a process that one of them may have started.
 //
-// nodemon restarts it when any `.json` file changes, and each start must write `history.json`, where earlier releases read it.
+// nodemon restarts it when any `.json` file changes, and each start must write `history.json`.
 
 import { readFileSync } from 'node:fs'
 import { homedir } from 'node:os'

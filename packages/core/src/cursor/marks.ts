@@ -113,7 +113,7 @@ export function encodeMarks(offset: number, marks: CursorMarks): Uint8Array {
   return bytes.subarray(0, length)
 }
 
-/** Suspicions are stored as empty spans, which earlier releases accept and ignore. */
+/** Suspicions are stored as empty spans. */
 function spansOf({ open, end, suspects = [], isWatched }: CursorMarks): number[] {
   const spans: number[] = []
   for (let index = 0, suspect = 0; index < open.length; index += 2) {

@@ -73,9 +73,8 @@ interface StoredDone {
   answers: StoredAnswer[]
   /** The id and the time, optionally followed by the previous state, the events so far, and their expected number. */
   begun: [MessageId, number, Uint8Array?, Uint8Array[]?, number?][]
-  /** Earlier releases read and write only the source and its highest offset. */
+  /** Earlier releases stored only the source and its highest offset. */
   sources: [string, number, SourceMark[]?][]
-  /** Earlier releases ignore it. */
   overtaken?: StoredOvertaken
 }
 

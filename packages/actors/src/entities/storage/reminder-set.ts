@@ -8,7 +8,7 @@ import { encodeValue } from '../entity-type.js'
 
 /**
  * The stored form of a reminder, unless it has a calendar (see `wrapped`). `everyMs` is 0 unless it has a period. `failures`, `retryMs` and
- * `error` are set once its handler has failed; `runReminder` also sets `retryMs`. Earlier releases ignore `flags` and what follows.
+ * `error` are set once its handler has failed; `runReminder` also sets `retryMs`.
  *
  * Invariant: with a calendar, `lastMs < atMs`, and `lastMs` never decreases. So no nominal time runs twice, whatever the clock does.
  */

@@ -6,7 +6,7 @@
 //
 // Invariant: every record that was added stays covered, in whatever order records are added.
 
-/** Identifies a record of a subscription's partition. Earlier releases sent and stored the offset alone. */
+/** Identifies a record of a subscription's partition. Earlier releases stored the offset alone. */
 export interface SourcePosition {
   readonly offset: number
   /** The lease epoch of its batch. */

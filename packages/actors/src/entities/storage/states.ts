@@ -33,9 +33,9 @@ export interface StatesCheckpoint extends Position {
   version?: number | undefined
   /** Set if the partition may contain reminders or deletions. */
   hasControl?: true
-  /** Set while a shard is watching for a crash. Earlier releases ignore this field, but preserve it. */
+  /** Set while a shard is watching for a crash. */
   marks?: CrashMarks
-  /** The gaps in the states whose keys have been rebuilt, or will be by the replay from this checkpoint. Earlier releases preserve it. */
+  /** The gaps in the states whose keys have been rebuilt, or will be by the replay from this checkpoint. */
   gaps?: LostOffsets[]
 }
 

@@ -21,8 +21,7 @@ export interface StoredEntities {
   runReminder(key: string, name: string, options?: AskOptions): Promise<boolean>
   /**
    * Like `Entities.delete`, but does not need the entity's code. Resolves to false, and changes nothing, if `get` finds no such entity.
-   * Rejects like an ask, or with `READ_ONLY`. In a cluster it rejects with `ACTOR_STOPPED` if no process runs the entity type, and with
-   * `UNKNOWN_MESSAGE` if an earlier release runs it.
+   * Rejects like an ask, or with `READ_ONLY`. In a cluster it rejects with `ACTOR_STOPPED` if no process runs the entity type.
    */
   delete(key: string, options?: AskOptions): Promise<boolean>
 }
