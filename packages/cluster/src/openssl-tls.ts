@@ -224,8 +224,7 @@ class Acceptor {
 const acceptors = new WeakMap<TlsServerSettings, Acceptor>()
 
 function accept(tcp: Socket, settings: TlsServerSettings, done: OnHandshake): void {
-  const acceptor = acceptors.get(settings) ?? new Acceptor(settings)
-  acceptors.set(settings, acceptor)
+  const acceptor = acceptors.getOrInsertComputed(settings, () => new Acceptor(settings))
   acceptor.accept(tcp, done)
 }
 

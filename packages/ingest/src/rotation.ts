@@ -45,8 +45,7 @@ export function inOrderOfTime<File extends { path: string | null }>(files: reado
   const partsOf = ({ path }: File): File[] => {
     if (path === null) return []
     const log = paths.has(originalOf(path)) ? originalOf(path) : logOf(path)
-    if (!logs.has(log)) logs.set(log, [])
-    return logs.get(log)!
+    return logs.getOrInsert(log, [])
   }
   for (const file of files) partsOf(file).push(file)
   for (const [log, parts] of logs) {

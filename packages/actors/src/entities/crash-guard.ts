@@ -139,8 +139,7 @@ export class EntityCrashGuard {
     if (isKnown) this.#isOn = this.#isRecording = true
     const held = { entity, message, token: this.#isRecording ? tokenOf(message) : 0 }
     if (isKnown) this.#crashes.set(held.token, Math.max(this.#crashesOf(held), CRASHES_MAX - 1))
-    const queued = this.#queuedOf.get(entity) ?? []
-    this.#queuedOf.set(entity, queued)
+    const queued = this.#queuedOf.getOrInsert(entity, [])
     queued.push(held)
     this.#queue.add(held)
     if (this.#nested.has(message) && this.#crashesOf(held) === 0) while (queued.length > 0) this.#admit(queued[0])

@@ -83,10 +83,7 @@ export class InterruptionRetries {
   /** Waits for exclusive access, and resolves to the function that releases it. */
   async #acquireAlone(): Promise<() => void> {
     const before = this.#aloneQueue
-    let pass!: () => void
-    const own = new Promise<void>((resolve) => {
-      pass = resolve
-    })
+    const { promise: own, resolve: pass } = Promise.withResolvers<void>()
     this.#aloneQueue = own
     await before
     const release = (): void => {

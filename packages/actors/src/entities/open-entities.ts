@@ -102,9 +102,7 @@ export class EntityTypes {
   }
 
   #routesTo(log: EntityLog): PartitionRoutes {
-    const known = this.#routes.get(log.id) ?? new PartitionRoutes(this.#kernel, log)
-    this.#routes.set(log.id, known)
-    return known
+    return this.#routes.getOrInsertComputed(log.id, () => new PartitionRoutes(this.#kernel, log))
   }
 
   /** Warns if a development server has reloaded an edited module: existing runners and threads keep the old code. */

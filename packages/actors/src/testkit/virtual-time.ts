@@ -82,8 +82,7 @@ function virtualAtomics({ waitAsync, notify }: Waits, running: Running): Waits {
       // Other code waits for a real thread, as Node's loader does for its module hooks.
       if (thread === undefined || !Object.is(timeoutMs, OWN_WAIT_MS) || words[at] !== value)
         return waitAsync(words, at, value, timeoutMs)
-      const byWord = sleepers.get(words.buffer) ?? new Map<number, (() => void)[]>()
-      sleepers.set(words.buffer, byWord)
+      const byWord = sleepers.getOrInsertComputed(words.buffer, () => new Map<number, (() => void)[]>())
       const woken = new Promise<'ok'>((resolve) => {
         byWord.set(at, [...(byWord.get(at) ?? []), () => thread.after(0, () => resolve('ok'))])
       })

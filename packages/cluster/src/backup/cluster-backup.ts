@@ -133,8 +133,7 @@ class ClusterBackup {
   #stagesOf({ config, ends }: TopicCut): StagedPartition[] {
     const { cluster, target } = this.#options
     const disk = this.#disk
-    const stages = this.#staged.get(idOf(config)) ?? []
-    this.#staged.set(idOf(config), stages)
+    const stages = this.#staged.getOrInsert(idOf(config), [])
     // A later cut may have more partitions.
     if (stages.length < ends.length) {
       const isInBackup = hasTopic(disk.fs, target, config)

@@ -66,10 +66,7 @@ async function run(flags: KafkaFlags, context: CommandContext): Promise<number> 
   await withLog(
     { ...flags, dir },
     async (walrus) => {
-      let onFailed: (error: Error) => void
-      const failed = new Promise<Error>((resolve) => {
-        onFailed = resolve
-      })
+      const { promise: failed, resolve: onFailed } = Promise.withResolvers<Error>()
       const onEvent = (event: KafkaEvent): void => {
         if (event.type === 'failed') onFailed(event.error)
         else if (event.type === 'refused') log.line(`refused ${event.address}: ${event.message}`)

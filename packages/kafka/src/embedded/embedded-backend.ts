@@ -195,12 +195,7 @@ export class EmbeddedBackend implements Backend {
   #partitionOf(name: string, index: number): EmbeddedPartition {
     const raw = this.#require(name).partitions?.[index]
     if (raw === undefined) throw new BackendError('unknown-topic', `topic ${name} has no partition ${index}`)
-    let partition = this.#partitions.get(raw)
-    if (partition === undefined) {
-      partition = new EmbeddedPartition(this.#log, name, raw, this.#rethrow)
-      this.#partitions.set(raw, partition)
-    }
-    return partition
+    return this.#partitions.getOrInsertComputed(raw, () => new EmbeddedPartition(this.#log, name, raw, this.#rethrow))
   }
 
   #require(name: string): RawTopic {

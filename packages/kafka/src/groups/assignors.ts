@@ -18,10 +18,7 @@ export type Assignor = (
 function subscribersByTopic(subscribers: readonly Subscriber[]): Map<string, number[]> {
   const byTopic = new Map<string, number[]>()
   subscribers.forEach(({ topics }, index) => {
-    for (const topic of topics) {
-      if (!byTopic.has(topic)) byTopic.set(topic, [])
-      byTopic.get(topic)!.push(index)
-    }
+    for (const topic of topics) byTopic.getOrInsert(topic, []).push(index)
   })
   return byTopic
 }

@@ -114,8 +114,7 @@ export class KafkaGroupCoordinator {
     if (textBytes(groupId) > GROUP_ID_BYTES_MAX) return { error: ErrorCode.INVALID_GROUP_ID }
     const tenure = await this.#tenure()
     if (tenure === undefined || tenure !== this.#current?.tenure) return NOT_COORDINATOR
-    if (!tenure.groups.has(groupId)) tenure.groups.set(groupId, new DurableGroup(groupId, tenure))
-    return tenure.groups.get(groupId)!.run(step)
+    return tenure.groups.getOrInsertComputed(groupId, () => new DurableGroup(groupId, tenure)).run(step)
   }
 
   /**

@@ -17,8 +17,7 @@ export function byTopic(keys: Iterable<PartitionKey>): TopicPartitions[] {
   const topics = new Map<string, number[]>()
   for (const key of keys) {
     const topicId = topicOf(key)
-    if (!topics.has(topicId)) topics.set(topicId, [])
-    topics.get(topicId)!.push(Number(key.slice(topicId.length + 1)))
+    topics.getOrInsert(topicId, []).push(Number(key.slice(topicId.length + 1)))
   }
   return [...topics].map(([topicId, partitions]) => ({ topicId, partitions: partitions.sort((a, b) => a - b) }))
 }

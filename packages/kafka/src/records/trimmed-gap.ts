@@ -26,8 +26,7 @@ export function trimmedGapStart(
   offsets: PartitionOffsets,
   pace: ReadPace,
 ): Promise<number> {
-  const starts = gapStarts.get(topic.config) ?? []
-  gapStarts.set(topic.config, starts)
+  const starts = gapStarts.getOrInsert(topic.config, [])
   if (starts[index]?.first === offsets.first) return starts[index].start
   const { name } = topic.config
   const files = backend.filesOf?.(name, index)

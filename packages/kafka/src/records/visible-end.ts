@@ -37,8 +37,7 @@ const SEARCH_READ_BYTES = 64 * 1024
 
 /** Caches a visible end. The caller must know that there is a visible record just before `visibleEnd`, and none in `[visibleEnd, end)`. */
 export function noteVisibleEnd(topic: BackendTopic, index: number, known: Known): void {
-  const ends = knownEnds.get(topic.config) ?? []
-  knownEnds.set(topic.config, ends)
+  const ends = knownEnds.getOrInsert(topic.config, [])
   if (ends[index]?.leaderEpoch !== known.leaderEpoch || ends[index].end <= known.end) ends[index] = known
 }
 

@@ -61,8 +61,7 @@ export function mirroredTopics(manifest: Pick<Manifest, 'state'>): ManifestTopic
   for (const [path, text] of manifest.state) {
     const [name, file = ''] = path.split('/')
     if (!TOPIC_FILE.test(file)) continue
-    const topic = topics.get(name) ?? { name, files: new Map() }
-    topics.set(name, topic)
+    const topic = topics.getOrInsertComputed(name, () => ({ name, files: new Map() }))
     topic.files.set(file, text)
   }
   return [...topics.values()]

@@ -75,8 +75,7 @@ export class Repairs {
     const byTopic = new Map<string, Gap[]>()
     for (const gap of gaps) {
       const { topic } = parsePartitionPath(gap.file.partition)
-      if (!byTopic.has(topic)) byTopic.set(topic, [])
-      byTopic.get(topic)!.push(gap)
+      byTopic.getOrInsert(topic, []).push(gap)
     }
     this.errors = new Map([...byTopic].map(([topic, found]) => [topic, this.#explain(found)]))
     // Keep only the newest keys. Older objects matter less, because a trim removes them first.

@@ -97,8 +97,7 @@ export function segmentsOf(files: Iterable<StoredFile>): StoredSegment[] {
     const [, stem, kind] = SEGMENT_FILE.exec(file.name) ?? []
     if (stem === undefined) continue
     const base = Number(stem)
-    const segment = segments.get(base) ?? { base, log: undefined, companions: [] }
-    segments.set(base, segment)
+    const segment = segments.getOrInsert(base, { base, log: undefined, companions: [] })
     if (kind === 'log') segment.log = file
     else if (kind === 'index') segment.companions.push(file)
     else segment.companions.unshift(file)

@@ -157,11 +157,7 @@ export class ManifestState implements Manifest {
 
   #apply(commit: ManifestCommit, files: readonly StoredFile[], update: ManifestUpdate): StoredFile[] {
     const replaced: StoredFile[] = []
-    const touch = (partition: string): Set<string> => {
-      const names = update.partitions.get(partition) ?? new Set()
-      update.partitions.set(partition, names)
-      return names
-    }
+    const touch = (partition: string): Set<string> => update.partitions.getOrInsertComputed(partition, () => new Set())
     const replace = (name: FileName, file?: StoredFile): void => {
       const old = this.file(name)
       if (old !== undefined) replaced.push(old)

@@ -113,8 +113,7 @@ export abstract class EntityRoute {
 
   whenRoom(key: string): Promise<void> {
     if (this.hasRoom(key)) return Promise.resolve()
-    const waiters = this.#waiters.get(key) ?? []
-    this.#waiters.set(key, waiters)
+    const waiters = this.#waiters.getOrInsert(key, [])
     return new Promise((resolve) => waiters.push(resolve))
   }
 

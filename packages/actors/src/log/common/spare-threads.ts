@@ -44,11 +44,9 @@ class ReusableThread {
   lend(): LentThread {
     this.#withdraw()
     this.#logs++
-    let onEnded!: (end: ThreadEnd) => void
+    const { promise: ended, resolve: onEnded } = Promise.withResolvers<ThreadEnd>()
     const lent: LentThread = {
-      ended: new Promise((resolve) => {
-        onEnded = resolve
-      }),
+      ended,
       postMessage: this.#thread.postMessage,
       terminate: () => {
         // The thread may already be serving another log.

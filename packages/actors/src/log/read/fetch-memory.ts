@@ -30,8 +30,7 @@ export class FetchMemory {
   #heldBytes = 0
 
   static of(client: LogClient): FetchMemory {
-    if (!memories.has(client)) memories.set(client, new FetchMemory(client))
-    return memories.get(client)!
+    return memories.getOrInsertComputed(client, () => new FetchMemory(client))
   }
 
   private constructor(client: LogClient) {
@@ -64,8 +63,7 @@ export class FetchMemory {
   }
 
   wait(slot: number, bytes: number): Promise<ArenaRun> {
-    const queue = this.#waiting.get(slot) ?? []
-    this.#waiting.set(slot, queue)
+    const queue = this.#waiting.getOrInsert(slot, [])
     return new Promise((resolve, reject) => queue.push({ bytes, resolve, reject }))
   }
 

@@ -273,8 +273,7 @@ export class CandidateItems {
     item.bytes = itemBytes(record)
     const digest = digestOf(record)
     if (record.partition === null) {
-      if (!this.#movable.has(digest)) this.#movable.set(digest, [])
-      this.#movable.get(digest)!.push(item)
+      this.#movable.getOrInsert(digest, []).push(item)
     }
     const partition = this.#partitionOf(item.id, record)
     if (partition !== undefined) this.#enqueue(item, partition, digest)
@@ -289,8 +288,7 @@ export class CandidateItems {
 
   #enqueue(item: CandidateItem, partition: number, digest: string): void {
     const key = `${partition} ${digest}`
-    if (!this.#queues.has(key)) this.#queues.set(key, { items: [], at: 0 })
-    this.#queues.get(key)!.items.push(item)
+    this.#queues.getOrInsert(key, { items: [], at: 0 }).items.push(item)
   }
 }
 

@@ -6,10 +6,8 @@ const gauges = new WeakMap<SharedMemory, PoolGauges>()
 
 /** This thread's gauges of a log's pools. Any thread warns, and those of the host's thread are also metrics. */
 export function poolsOf(memory: SharedMemory): PoolGauges {
-  let pools = gauges.get(memory)
-  if (pools === undefined) {
-    pools = new PoolGauges((words) => emitWarning({ words, code: 'WALRUS_POOL' }))
-    gauges.set(memory, pools)
-  }
-  return pools
+  return gauges.getOrInsertComputed(
+    memory,
+    () => new PoolGauges((words) => emitWarning({ words, code: 'WALRUS_POOL' })),
+  )
 }

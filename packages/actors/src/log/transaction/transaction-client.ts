@@ -83,8 +83,7 @@ export class TransactionClient {
   async #commit(records: PendingRecords, signal: AbortSignal | undefined): Promise<void> {
     const batches = records.batches(Date.now())
     const topics = [...new Set(batches.map(({ topic }) => topic))].sort().join()
-    const queue = this.#queues.get(topics) ?? new Queue()
-    this.#queues.set(topics, queue)
+    const queue = this.#queues.getOrInsertComputed(topics, () => new Queue())
     if (queue.waiting.size === 0 && this.#hasRoom(queue)) this.#count(queue, 1)
     else await this.#turn(queue, signal)
     try {

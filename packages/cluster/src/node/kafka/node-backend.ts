@@ -186,11 +186,7 @@ export class NodeBackend implements Backend {
     if (!(index >= 0 && index < this.#require(topic).config.partitions))
       throw new BackendError('unknown-topic', `topic ${topic} has no partition ${index}`)
     const key = this.#node.catalog.keyOf(topic, index)
-    let partition = this.#partitions.get(key)
-    if (partition === undefined) {
-      partition = new LedPartition(this.#node, key)
-      this.#partitions.set(key, partition)
-    }
+    const partition = this.#partitions.getOrInsertComputed(key, () => new LedPartition(this.#node, key))
     return partition.open()
   }
 

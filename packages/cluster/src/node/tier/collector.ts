@@ -92,10 +92,8 @@ export class TierCollector {
     do {
       const { objects, next } = await binding.use('deletions', (tasks) => tasks.list(prefix, from))
       const byPartition = new Map<string, ObjectName[]>()
-      for (const object of objects.filter(({ first }) => first <= until)) {
-        if (!byPartition.has(object.partition)) byPartition.set(object.partition, [])
-        byPartition.get(object.partition)!.push(object)
-      }
+      for (const object of objects.filter(({ first }) => first <= until))
+        byPartition.getOrInsert(object.partition, []).push(object)
       for (const [partition, found] of byPartition) await this.#collect(partition, found, prefix === WHOLE_BUCKET)
       from = objects.some(({ first }) => first > until) ? undefined : next
     } while (from !== undefined)

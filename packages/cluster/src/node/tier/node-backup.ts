@@ -262,8 +262,7 @@ class TieredNode implements BackupSource {
     const { replica, stored } = sources
     if (replica === undefined || offset < replica.readable.offsetFirst || offset >= replica.readable.offset)
       return (await this.#bucket)!.read(stored, offset, bytesMax)
-    const reader = this.#readers.get(sources) ?? new ReplicaReader(this.#fs, replica.directory)
-    this.#readers.set(sources, reader)
+    const reader = this.#readers.getOrInsertComputed(sources, () => new ReplicaReader(this.#fs, replica.directory))
     try {
       const batches = reader.read(offset, replica.readable.offset, bytesMax, replica.readable)
       return batches === undefined ? null : { ...batches, bytes: batches.bytes.slice() }

@@ -39,8 +39,7 @@ export class WalCheck {
 
   #compare(directory: string, ticket: number): ReturnType<WalCheck['problemOf']> {
     const writer = writerOf(ticket)
-    const contents = this.#contents.get(writer) ?? readWal(this.#fs, namespaceOf(directory), writer)
-    this.#contents.set(writer, contents)
+    const contents = this.#contents.getOrInsertComputed(writer, () => readWal(this.#fs, namespaceOf(directory), writer))
     let problem: ReturnType<WalCheck['problemOf']>
     visitSegments(this.#fs, directory, contents.writes.get(ticket) ?? [], 'read', (segment, writes, file) => {
       const lacking = writes.find((write) => !hasWrite(segment, write))

@@ -25,9 +25,7 @@ export class Exclusion {
   #timer: NodeJS.Timeout | undefined
 
   static of(client: LogClient): Exclusion {
-    const exclusion = exclusions.get(client) ?? new Exclusion()
-    exclusions.set(client, exclusion)
-    return exclusion
+    return exclusions.getOrInsertComputed(client, () => new Exclusion())
   }
 
   join(contender: Contender): void {
