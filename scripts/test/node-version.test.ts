@@ -66,11 +66,11 @@ function linkedBy(file: string, found = new Map<string, string>()): Map<string, 
   return found
 }
 
-/** Add a name only if Node 20 exports it. Reach a newer one through its module's default export. */
+/** `node:path` has no newer names, so it is left out. Add a name only if Node 20 exports it. Reach a newer one through its module's default export. */
 const EXPORTS_OF_NODE_20 =
   `AsyncLocalStorage AsyncResource MessageChannel Worker availableParallelism closeSync createRequire endianness
-  existsSync inspect isDeepStrictEqual isMainThread isUtf8 openSync pathToFileURL performance posix readFileSync receiveMessageOnPort
-  resolve runInThisContext statSync statfsSync homedir totalmem types workerData`.split(/\s+/)
+  existsSync inspect isDeepStrictEqual isMainThread isUtf8 openSync pathToFileURL performance readFileSync receiveMessageOnPort
+  runInThisContext statSync statfsSync homedir totalmem types workerData`.split(/\s+/)
 
 test.each(['dist/index.js', 'dist/command/main.js'])(
   'Node 20 can parse and link %s, and so reaches the check',
@@ -78,7 +78,9 @@ test.each(['dist/index.js', 'dist/command/main.js'])(
     for (const [file, text] of linkedBy(join(root, entry))) {
       const [old, latest] = ['es2024', 'esnext'].map((target) => transformSync(file, text, { target }).code)
       expect(old === latest, `${file} has newer syntax, such as \`using\``).toBe(true)
-      const names = [...text.matchAll(/^import .*\{ (.*) \} from "node:/gm)].flatMap(([, list]) => list.split(', '))
+      const names = [...text.matchAll(/^import .*\{ (.*) \} from "node:(?!path")/gm)].flatMap(([, list]) =>
+        list.split(', '),
+      )
       expect(EXPORTS_OF_NODE_20).toEqual(expect.arrayContaining(names.map((name) => name.split(' ')[0])))
     }
   },
