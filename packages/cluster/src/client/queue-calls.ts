@@ -1,5 +1,5 @@
 import { isQueueChange, type QueueRequest } from '@walrus-log/actors/internal/log/queue/protocol/messages.js'
-import { type Clock, type Remote, type Timer } from '@walrus-log/core'
+import type { Clock, Remote, Timer } from '@walrus-log/core'
 import { SESSION_TIMEOUT_MS } from '../groups/session-timeout.js'
 import { type NodeCalls, POLLS_MAX } from '../net/calls/node-calls.js'
 import type { Hello } from '../net/wire/messages.js'
