@@ -7,18 +7,18 @@ db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
 const insert = db.prepare('INSERT INTO visits VALUES (:id, :host, :path, :browser)')
 const move = db.prepare(`INSERT INTO positions VALUES (?1, ?2)
   ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3`)
+
 export const positions = () => Array.from(db.prepare('SELECT position FROM positions').all(), (row) => row.position)
 export const retryMs = () => 1000
 
 // The rows and their position are stored together, so a crash neither skips nor repeats a row.
+/** @type {import('walrus-log').DeliverBatch<Record<string, string | number>>} */
 export default (records, { positions, previous }) => {
   db.exec('BEGIN')
-  try {
-    for (const [part, position] of positions)
-      if (move.run(part, position, previous.get(part)).changes !== 1) throw new Error('these rows are already stored')
-    for (const { value } of records) insert.run(value)
-    db.exec('COMMIT')
-  } finally {
-    if (db.isTransaction) db.exec('ROLLBACK')
-  }
+  using cleanUp = new DisposableStack()
+  cleanUp.defer(() => db.isTransaction && db.exec('ROLLBACK'))
+  for (const [part, position] of positions)
+    if (move.run(part, position, previous.get(part) ?? null).changes !== 1) throw new Error('these rows are stored')
+  for (const { value } of records) insert.run(value)
+  db.exec('COMMIT')
 }
