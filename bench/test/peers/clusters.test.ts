@@ -23,7 +23,7 @@ test('the cluster page has the median of the per-round ratios, and reports missi
 test('the 200-topic section has the range of each contender, and names one that failed', () => {
   const rounds = { walrus: [900, 1000, 800].map((topics) => ({ topics })) }
   const failures = { nats: 'go build ended with 1' }
-  const page = pageOf({ ...measured, manyTopics: { machine: measured.machine, seconds: 1, rounds, failures } })
+  const page = pageOf({ ...measured, manyTopics: { ...measured, seconds: 1, rounds, failures } })
   expect(page).toContain('| Walrus for Node, binary protocol | 900 (800..1,000) |')
   expect(page).toMatch(/\*\*NATS .*\*\* is not measured: go build ended with 1/)
 })

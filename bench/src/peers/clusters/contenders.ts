@@ -23,6 +23,7 @@ export interface Contender {
   /** The name for `--only`. */
   name: string
   title: string
+  version?: string
   /** Text for the page: how the system is configured, and when it syncs. */
   about: string
   workloads: readonly Workload[]
@@ -130,7 +131,8 @@ export const CONTENDERS: readonly Contender[] = [
   },
   {
     name: 'kafka',
-    title: `Kafka ${kafka.VERSION}`,
+    title: 'Kafka',
+    version: kafka.VERSION,
     about:
       'combined brokers and controllers, with the 1 GiB heaps that its start scripts set. `flush.messages=1`, `acks=all`: it waits for all three replicas to sync, whereas the others wait for two. Uses its Java client, with `linger.ms` 0, or 5 and batches of 256 KiB when pipelining',
     workloads: [...WRITES, 'topics'],
@@ -160,7 +162,8 @@ export const CONTENDERS: readonly Contender[] = [
   },
   {
     name: 'nats',
-    title: `NATS JetStream ${nats.VERSION}`,
+    title: 'NATS JetStream',
+    version: nats.VERSION,
     about: 'file streams with three replicas, and `sync_interval: always`. Uses its Go client',
     workloads: [...WRITES, 'topics'],
     warmUpSeconds: 0.1,
@@ -184,7 +187,8 @@ export const CONTENDERS: readonly Contender[] = [
   },
   {
     name: 'etcd',
-    title: `etcd ${ETCD_VERSION}`,
+    title: 'etcd',
+    version: ETCD_VERSION,
     about:
       'default settings, with which it syncs its log. Each entry is a new key. Uses its Go client, with 400 entries in flight per client, because etcd rejects more than 5,000 in total',
     workloads: WRITES,

@@ -115,7 +115,8 @@ class Run {
   constructor({ only, rounds, seconds = 2 }: Chosen, workloads: Workload[], directory: string, progress: Progress) {
     mkdirSync(directory)
     this.directory = directory
-    this.results = { machine: describeMachine(directory), seconds, rounds: {}, failures: {} }
+    const versions = Object.fromEntries(CONTENDERS.map(({ name, version }) => [name, version]))
+    this.results = { machine: describeMachine(directory), versions, seconds, rounds: {}, failures: {} }
     this.#rounds = rounds
     this.progress = progress
     for (const contender of CONTENDERS.filter(({ name }) => only.length === 0 || only.includes(name))) {

@@ -6,6 +6,8 @@ import type { Figures } from './running-cluster.js'
 
 export interface RunResults {
   machine: Machine
+  /** The version of each peer when it was measured. */
+  versions: Record<string, string | undefined>
   /** How long each workload spent writing. */
   seconds: number
   /** By contender. */
@@ -45,7 +47,11 @@ const RATIOS: readonly [name: string, figure: keyof Figures, against: string][] 
 const shown = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: value < 1 ? 2 : 3 })
 const spreadOf = (values: number[]): string =>
   `${shown(median(values))} (${shown(Math.min(...values))}..${shown(Math.max(...values))})`
-const titleOf = (name: string): string => CONTENDERS.find((contender) => contender.name === name)!.title
+
+function titleOf({ versions }: RunResults, name: string): string {
+  const { title } = CONTENDERS.find((contender) => contender.name === name)!
+  return versions[name] === undefined ? title : `${title} ${versions[name]}`
+}
 
 /** The figure's value in each round that measured it. With `against`, each value is divided by that contender's value in the same round. */
 function valuesOf({ rounds }: RunResults, name: string, figure: keyof Figures, against?: string): number[] {
@@ -55,8 +61,8 @@ function valuesOf({ rounds }: RunResults, name: string, figure: keyof Figures, a
 
 function ratioRow(results: ClusterResults, [name, figure, against]: (typeof RATIOS)[number]): string[] {
   const values = valuesOf(results, name, figure, against)
-  const what = `${titleOf(name).replace(/.*, /, '')}: ${COLUMNS[figure]}`
-  return [what, titleOf(against), values.length === 0 ? 'not measured' : spreadOf(values)]
+  const what = `${titleOf(results, name).replace(/.*, /, '')}: ${COLUMNS[figure]}`
+  return [what, titleOf(results, against), values.length === 0 ? 'not measured' : spreadOf(values)]
 }
 
 function conditionsOf({ machine, seconds, rounds }: RunResults): string {
@@ -65,10 +71,11 @@ function conditionsOf({ machine, seconds, rounds }: RunResults): string {
 Medians of ${count} rounds, in which each workload writes for ${seconds} s.`
 }
 
-function failuresOf({ rounds, failures }: RunResults): string[] {
+function failuresOf(run: RunResults): string[] {
+  const { rounds, failures } = run
   return Object.entries(failures).map(
     ([name, why]) =>
-      `- **${titleOf(name)}** is not measured${name in rounds ? ' to the end' : ''}: ${why.split('\n')[0]}.`,
+      `- **${titleOf(run, name)}** is not measured${name in rounds ? ' to the end' : ''}: ${why.split('\n')[0]}.`,
   )
 }
 
@@ -77,7 +84,7 @@ function manyTopicsOf(run: RunResults | undefined): string {
 This is a separate run on new clusters: \`npm run bench peers -- clusters --workload topics --out docs/internals\` measures it alone, and keeps the other
 figures. The topics are created once, warmed up, written in every round, and read back at the end.`
   if (run === undefined) return `${method}\n\nThis workload has not been measured yet.`
-  const rows = Object.keys(run.rounds).map((name) => [titleOf(name), spreadOf(valuesOf(run, name, 'topics'))])
+  const rows = Object.keys(run.rounds).map((name) => [titleOf(run, name), spreadOf(valuesOf(run, name, 'topics'))])
   const rates = table(['', 'entries per second'], rows)
   return [method, conditionsOf(run), rates, ...failuresOf(run)].join('\n\n')
 }
@@ -86,8 +93,8 @@ export function pageOf(results: ClusterResults): string {
   const { rounds } = results
   const measured = CONTENDERS.filter(({ name }) => name in rounds)
   const figures = Object.keys(COLUMNS) as (keyof Figures)[]
-  const medians = measured.map(({ name, title }) => [
-    title,
+  const medians = measured.map(({ name }) => [
+    titleOf(results, name),
     ...figures
       .map((figure) => valuesOf(results, name, figure))
       .map((all) => (all.length > 0 ? shown(median(all)) : '')),
@@ -130,7 +137,7 @@ This is what \`perf\` shows on the nodes.
   The benchmark runs \`walrus cluster wait\` between kills, because a restarted node counts towards no quorum until it has read its open segments.
 - All clusters are started first, and warmed up: ours and Kafka for 7 s on each of three topics per workload, so that every node has compiled the leader's code. Each round then measures one cluster at a time, while the others are idle.
 
-${[...measured.map(({ title, about }) => `- **${title}**: ${about}.`), ...failuresOf(results)].join('\n')}
+${[...measured.map(({ name, about }) => `- **${titleOf(results, name)}**: ${about}.`), ...failuresOf(results)].join('\n')}
 
 ## 200 topics
 
