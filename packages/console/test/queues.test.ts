@@ -120,7 +120,7 @@ test('a list has only so many whole values, and previews of the rest', async () 
   }
   const { run } = await openConsole(walrus)
   const lengthMax = 2 ** 27
-  const listed = await run('jobs', { queue: 'q', state: 'waiting', lengthMax })
+  const listed = await run('jobPage', { queue: 'q', state: 'waiting', lengthMax })
   const [found, scheduled] = [await run('find', { key: 'k', lengthMax }), await run('scheduled', { lengthMax })]
   expect([listed.jobs.length, found.timeline.length, scheduled.count]).toEqual([15, 15, 15])
   expect([listed.jobs[0].input.isCut, listed.jobs[14].input.isCut]).toEqual([undefined, true])
@@ -136,7 +136,7 @@ test('values are shown as they are stored, and cut in a list', async () => {
   expect(await send('1', 'exact', '12345678901234567890')).toMatchObject({ isNewJob: true })
   expect(await send('2', 'exact', '2')).toMatchObject({ isNewJob: false })
   await queue.add('x'.repeat(200_000), { id: 'large' })
-  expect(await run('jobs', { queue: 'q', state: 'waiting' })).toMatchObject({
+  expect(await run('jobPage', { queue: 'q', state: 'waiting' })).toMatchObject({
     count: 2,
     jobs: [{ input: { text: '12345678901234567890' } }, { input: { text: `"${'x'.repeat(399)}`, isCut: true } }],
   })
@@ -149,7 +149,7 @@ test('a saved state is shown, and cut in a list', async () => {
   const queue = await startSaved(walrus, 'x'.repeat(1000))
   const { run } = await openConsole(walrus)
   expect((await run('job', { queue, id: 'long' })).saved.text).toBe(`"${'x'.repeat(1000)}"`)
-  expect((await run('jobs', { queue, state: 'delayed' })).jobs).toMatchObject([{ saved: { isCut: true } }])
+  expect((await run('jobPage', { queue, state: 'delayed' })).jobs).toMatchObject([{ saved: { isCut: true } }])
 })
 
 test('`decode` applies to inputs, and an input that cannot be decoded hides no job', async () => {
@@ -169,7 +169,7 @@ test('no operation creates a queue, and a read-only console changes none', async
   const queue = await walrus.queue('q')
   await queue.add(1, { id: 'a' })
   const [writable, readOnly] = [await openConsole(walrus), await openConsole(walrus, { readOnly: true })]
-  const looks = { queue: {}, jobs: { state: 'done' }, job: { id: 'a' }, failures: {}, jobHistory: {} }
+  const looks = { queue: {}, jobPage: { state: 'done' }, job: { id: 'a' }, failures: {}, jobHistory: {} }
   const changes = {
     cancelJob: { id: 'a' },
     retryJob: { id: 'a' },
