@@ -1,3 +1,4 @@
+import { YoungMap } from '../../../runtime/young-map.js'
 import { readRecord } from '@walrus-log/core'
 import { unpack } from '../../values/msgpack.js'
 import type { JobNote, JobRecord } from '../protocol/messages.js'
@@ -53,7 +54,7 @@ class Parts {
   readonly inRow: PartIndex
   locations = new JobLocations()
   /** By job. */
-  readonly cache = new Map<number, Wanted>()
+  readonly cache = new YoungMap<number, Wanted>()
   cachedBytes = 0
   isFresh = false
   /** The slot after the last one that was wanted, and the size of those before it that were wanted in order. */

@@ -1,3 +1,4 @@
+import { YoungMap } from '../../../runtime/young-map.js'
 import { hash } from 'node:crypto'
 import { assert } from '@walrus-log/core'
 import type { Lease } from './lease.js'
@@ -158,7 +159,7 @@ export class JobList {
  */
 export class JobTable {
   /** By job number. */
-  readonly leases = new Map<number, Lease>()
+  readonly leases = new YoungMap<number, Lease>()
   /** By job number: see `NewJob.schedule`. A done job has none, because no retry can make it unfinished. */
   readonly schedules = new Map<number, string>()
   /** The numbers of the jobs whose notes have a saved state. No other job's note is read when it starts or fails. */
