@@ -76,7 +76,7 @@ export const SCHEDULED_OPERATIONS = {
   resumeScheduled: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
     isFound: await (await existingTopic(walrus, topic)).resumeScheduled(id, { signal }),
   })),
-  /** Keeps its name, because the command may run it in an application of an earlier release. */
+  /** Keeps this name only because 0.9.0 calls it, and knows no other. */
   unschedule: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, id }) => ({
     cancelled: await (await existingTopic(walrus, topic)).cancelScheduled(id, { signal }),
   })),

@@ -299,7 +299,7 @@ function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[
   }
 }
 
-/** Removes the store settings and any foreign white space. A backup is a complete local log, and must open even in an earlier release. */
+/** Removes the store settings and any foreign white space. A backup is a complete local log. */
 function withoutStore(bytes: Uint8Array): Uint8Array {
   if (checkSettings(bytes) !== 'sound') return bytes
   const {

@@ -91,7 +91,7 @@ export function parkProducers(fs: FileSystem, directory: string, snapshot: Uint8
       file.sync()
     }
   })
-  // This makes it count. Earlier releases ignore it, and open the partition without the sequences.
+  // This makes it count.
   writeState(fs, directory, { producersSince: offsetEnd })
 }
 

@@ -120,7 +120,7 @@ export interface DistantMember extends Omit<CursorKey, 'partition'>, Blockage {
   asked?: readonly number[] | undefined
   /** See `ConsumerGroup.setBlocked`. */
   blockedTimeoutMs?: number | undefined
-  /** See `ConsumerGroup.beginLeaving`. Older coordinators ignore it, so the member keeps its partitions until it leaves. */
+  /** See `ConsumerGroup.beginLeaving`. */
   isLeaving?: boolean | undefined
 }
 
