@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../../packages/core/test/support/temporary.j
 import { root } from '../prepare.mjs'
 
 const SCRIPTS = [
-  ...'test-deep deep-steps test-tiers prepare options child git npm'.split(' '),
+  ...'test-deep deep-steps test-tiers prepare options child git npm node-version'.split(' '),
   ...'build/transpile bench/earlier-build release/clone release/releases'.split(' '),
 ]
 
@@ -47,7 +47,12 @@ function repository() {
     for (const name of ['stdout', 'stderr'] as const) child[name].on('data', (text) => (output[name] += text))
     return { child, output, ended: once(child, 'close').then(([status]) => ({ status, ...output })) }
   }
-  const files = [...SCRIPTS.map((name) => `scripts/${name}.mjs`), 'test/released/releases.json', '.gitignore']
+  const files = [
+    ...SCRIPTS.map((name) => `scripts/${name}.mjs`),
+    'test/released/releases.json',
+    'package.json',
+    '.gitignore',
+  ]
   for (const file of files) fs.cpSync(join(root, file), join(directory, file))
   fs.writeFileSync(join(directory, 'scripts/build.mjs'), '')
   git('init')

@@ -13,7 +13,8 @@ import { isAtLeast, LIST_FILE } from '../release/releases.mjs'
 const GUIDE = 'docs/operating/upgrading.md'
 const MANIFESTS = ['.', 'bench', 'examples', 'test', 'packages/core'].map((folder) => `${folder}/package.json`)
 const PAGES = ['README.md', 'docs/operating/deploy.md', GUIDE]
-const SCRIPTS = 'release prepare options child git npm build/transpile tools/s3-server bench/earlier-build'.split(' ')
+const SCRIPTS =
+  'release prepare options child git npm node-version build/transpile tools/s3-server bench/earlier-build'.split(' ')
 const COPIED = [
   ...[...MANIFESTS, ...PAGES, 'scripts/release', 'packages/cluster/test/support/ports.js'],
   ...SCRIPTS.map((name) => `scripts/${name}.mjs`),
