@@ -87,7 +87,7 @@ async function planRetry(choice: Choice): Promise<Plan> {
 export function Failures({ queue: described, tenant }: { queue: Queue; tenant: string | undefined }): JSX.Element {
   const { queue } = described
   const loaded = useFailures(described, tenant)
-  const { value, error } = loaded
+  const { value } = loaded
   return (
     <Card
       title="By error"
