@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { RelayRequest } from '@walrus-log/actors/internal/log/forward/protocol/relay.js'
-import { KNOWN_FEATURES, encodeCursor, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
+import { encodeCursor, KNOWN_FEATURES, UNNAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import type { NodeCalls } from '#cluster/net/calls/node-calls.js'
 import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-protocol.js'

@@ -1,6 +1,5 @@
-import { WalrusError } from '@walrus-log/core'
+import { KNOWN_FEATURES, WalrusError } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { KNOWN_FEATURES } from '@walrus-log/core'
 import { thisMachine } from '#cluster/machine.js'
 import { Catalog, leaseKey, type NodeEntry, nodeKey, topicKey } from '#cluster/metadata/catalog.js'
 import { ClusterStarts } from '#cluster/metadata/cluster-starts.js'

@@ -1,5 +1,5 @@
-import { YoungMap } from '../../../runtime/young-map.js'
 import { readRecord } from '@walrus-log/core'
+import { YoungMap } from '../../../runtime/young-map.js'
 import { unpack } from '../../values/msgpack.js'
 import type { JobNote, JobRecord } from '../protocol/messages.js'
 import { JobLocations } from './job-locations.js'

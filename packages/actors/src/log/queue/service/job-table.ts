@@ -1,6 +1,6 @@
-import { YoungMap } from '../../../runtime/young-map.js'
 import { hash } from 'node:crypto'
 import { assert } from '@walrus-log/core'
+import { YoungMap } from '../../../runtime/young-map.js'
 import type { Lease } from './lease.js'
 import { SlotIndex } from './slot-index.js'
 
