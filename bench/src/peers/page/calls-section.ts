@@ -15,7 +15,7 @@ Higher is better for calls/s, and lower for the other figures. Losses are bold. 
 
 const WHY = `Walrus's lead depends on a free core for each thread, and on calls that follow each other closely. A thread then finds its next message by polling shared memory, and need not be woken.
 
-- **Beside a busy process**, both threads share a core and sleep between calls, so most of the time goes to the kernel and to Node's wake-up of an event loop, while piscina's worker blocks in \`Atomics.wait\`. Turning polling off changes little.
+- **Beside a busy process**, both threads share a core and sleep between calls, so most of the time goes to the kernel. Both libraries' threads block in \`Atomics.wait\`. But an actor's thread needs a timeout, so that its timers and sockets keep running, and setting that timer is slow in a virtual machine. On Node 26 this is [a loss](known-issues.md#slower-than-a-release).
   On a shared core, a moved buffer is also slower than piscina's, because its port and its lane each wake the receiver.
 - **At 1,000 calls a second**, the threads of all three libraries sleep between calls, and each call must wake them.
 - **Behind a long call**, the short calls themselves take 20 ms in either pool. In Walrus, each also passes through the pool's router.`

@@ -7,6 +7,7 @@ import { mainRealm, processWarning, type Timer } from '@walrus-log/core'
 
 export let { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
 export const { queueMicrotask } = mainRealm
+export const { nextTick } = mainRealm.process
 export let performance = {
   /** Milliseconds since this thread started. */
   now: clock.now.bind(clock),

@@ -25,7 +25,7 @@ export type LogActorsOptions = {
   blockedMs?: number | undefined
   /**
    * Whether threads poll or block briefly before they sleep. This lowers latency. Polling uses cores that other processes may need, and
-   * blocking can delay the timers and sockets of an actor's thread by half a millisecond.
+   * blocking can delay the timers and sockets of an actor's thread by up to a millisecond.
    * Default: true.
    */
   polling?: boolean | undefined
