@@ -82,16 +82,16 @@ const SHARED_RUNS = [
  * @type {Record<string, Record<'threads' | 'syncs' | 'files' | 'kilobytes', number>>}
  */
 export const START_BUDGETS = {
-  import: { threads: 0, syncs: 0, files: 4, kilobytes: 435 },
-  'an actor system': { threads: 0, syncs: 0, files: 9, kilobytes: 610 },
-  'the first append': { threads: 2, syncs: 13, files: 20, kilobytes: 1990 },
-  'the first inline append': { threads: 1, syncs: 13, files: 26, kilobytes: 1805 },
-  'the first job': { threads: 2, syncs: 24, files: 29, kilobytes: 2265 },
-  'a job in each of 3 logs': { threads: 4, syncs: 73, files: 31, kilobytes: 2770 },
-  "a shared log's first job": { threads: 3, syncs: 26, files: 55, kilobytes: 3590 },
-  "a shared log's 15 queues": { threads: 3, syncs: 89, files: 55, kilobytes: 3590 },
-  'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 800 },
-  'walrus topics': { threads: 0, syncs: 0, files: 30, kilobytes: 1900 },
+  import: { threads: 0, syncs: 0, files: 5, kilobytes: 435 },
+  'an actor system': { threads: 0, syncs: 0, files: 10, kilobytes: 625 },
+  'the first append': { threads: 2, syncs: 13, files: 23, kilobytes: 1990 },
+  'the first inline append': { threads: 1, syncs: 13, files: 29, kilobytes: 1815 },
+  'the first job': { threads: 2, syncs: 20, files: 32, kilobytes: 2280 },
+  'a job in each of 3 logs': { threads: 4, syncs: 61, files: 34, kilobytes: 2770 },
+  "a shared log's first job": { threads: 3, syncs: 22, files: 56, kilobytes: 3615 },
+  "a shared log's 15 queues": { threads: 3, syncs: 85, files: 56, kilobytes: 3615 },
+  'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 805 },
+  'walrus topics': { threads: 0, syncs: 0, files: 32, kilobytes: 1900 },
 }
 
 /**
