@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { Walrus } from 'walrus-log'
@@ -33,4 +34,17 @@ test('a redriven order is in the read model once', async () => {
   const db = openDatabase(':memory:')
   await catchUp(db, orders)
   expect(db.prepare('SELECT id FROM orders').all()).toEqual([{ id: 'a' }])
+})
+
+test('a read model catches up while another connection reads it', async () => {
+  await using walrus = await Walrus.open(temporaryDirectory())
+  const orders = await walrus.topic<{ id: string; amount: number }>('orders', { codec: 'json' })
+  await orders.append({ id: 'a', amount: 10 })
+  const file = join(temporaryDirectory(), 'orders.db')
+  using db = openDatabase(file)
+  using reader = new DatabaseSync(file)
+  reader.exec('BEGIN; SELECT * FROM orders')
+  await catchUp(db, orders)
+  reader.exec('COMMIT')
+  expect(reader.prepare('SELECT id FROM orders').all()).toEqual([{ id: 'a' }])
 })

@@ -3,8 +3,10 @@ import { DatabaseSync } from 'node:sqlite'
 
 /** @param {string} file */
 export function openDatabase(file) {
-  const db = new DatabaseSync(file)
+  // With SQLite's defaults, any query from another connection would make an update fail with "database is locked".
+  const db = new DatabaseSync(file, { timeout: 5000 })
   db.exec(`
+    PRAGMA journal_mode = WAL;
     CREATE TABLE IF NOT EXISTS orders (part INTEGER, at INTEGER, id TEXT, amount INTEGER);
     CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, position TEXT)`)
   return db
