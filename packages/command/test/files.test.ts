@@ -463,6 +463,12 @@ const refused: Refused[] = [
   { name: 'utf16le.csv', content: UTF_16, message: ['is UTF-16LE', '--encoding utf-16le'] },
   { name: 'utf16be.csv', content: Buffer.from(UTF_16).swap16(), message: ['is UTF-16BE', '--encoding utf-16be'] },
   { name: 'as-utf16be.csv', content: UTF_16, options: { encoding: 'utf-16be' }, message: ['other byte order'] },
+  {
+    name: 'marked.csv',
+    content: Buffer.from('\ufeffname\nRené\n'),
+    options: { encoding: 'windows-1252' },
+    message: ['is UTF-8', 'leave out --encoding'],
+  },
   { name: 'as-latin1.csv', content: UTF_16, options: { encoding: 'latin1' }, message: ['--encoding utf-16le'] },
   {
     name: 'app.log.1.zst',

@@ -40,6 +40,7 @@ export function isText({ bytes, isEnd, isLast }: InputHead, hints: Hints): boole
   if (raw.startsWith('\xef\xbf\xbe')) throw refused('is UTF-16 of the other byte order: change --encoding')
   if (raw.startsWith('\xff\xfe')) throw refused(`is UTF-16LE: ${encodingAdvice('utf-16le')}`)
   if (raw.startsWith('\xfe\xff')) throw refused(`is UTF-16BE: ${encodingAdvice('utf-16be')}`)
+  if (hasUtf8Mark(bytes, hints)) throw refused('is UTF-8, as its byte order mark shows: leave out --encoding')
   const isBinary = !hints.isBegun && BINARY.test(raw.slice(0, BINARY_WITHIN_BYTES))
   // The head may end within a character.
   const whole = isEnd ? bytes : bytes.subarray(0, bytes.findLastIndex((byte) => byte < 0x80) + 1)
@@ -68,6 +69,13 @@ export function isText({ bytes, isEnd, isLast }: InputHead, hints: Hints): boole
   throw refused(
     `is not UTF-8 (line ${strayLines[0]}): ${encodingAdvice('windows-1252')}. With --encoding utf-8, only the invalid records are rejected`,
   )
+}
+
+/** Whether the text begins with what another encoding makes of UTF-8's byte order mark. */
+function hasUtf8Mark(text: Buffer, { encoding, isBegun }: Hints): boolean {
+  if (encoding === undefined || isBegun) return false
+  const mark = Buffer.from(new TextDecoder(encoding).decode(Buffer.from('\ufeff'), { stream: true }))
+  return mark.length > 0 && mark.equals(text.subarray(0, mark.length))
 }
 
 function strayLinesMax(validLines: number, { resume, format, columns, path = '' }: Hints): number {
