@@ -92,8 +92,9 @@ export class Links {
   readonly #channels = new Map<number, readonly [soon: Channel, loads: Channel]>()
   /** All links that are open or being dialled, in both directions. */
   readonly #links = new Set<Link>()
-  /** Accepted links, each with the other side's greeting. */
+  /** By node: why its last greeting was refused, if that was for its release. */
   readonly #mismatches = new Map<number, string | undefined>()
+  /** Accepted links, each with the other side's greeting. */
   readonly #greeted = new Map<Link, Hello>()
   readonly #calls = new WeakMap<Link, OpenCalls>()
   readonly #lastContactMs = new Map<number, number>()

@@ -1,10 +1,8 @@
 import { expect, test } from 'vitest'
 import { allocateMapped, Region } from '#core/format/region.js'
 
-test('allocateMapped always allocates more than 32 MiB, so that freed memory returns to the operating system', () => {
-  // Once a block of up to 32 MiB has been freed, glibc serves allocations of that size from its heap.
-  expect(allocateMapped(8).byteLength).toBeGreaterThan(32 * 1024 * 1024)
-  expect(allocateMapped(64 * 1024 * 1024).byteLength).toBe(64 * 1024 * 1024)
+test('allocateMapped gives a growable buffer of whole words, which V8 maps whatever its size', () => {
+  expect(allocateMapped(9)).toMatchObject({ growable: true, byteLength: 16, maxByteLength: 16 })
 })
 
 test.each([

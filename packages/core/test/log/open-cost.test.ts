@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
 import { encodeIndex } from '#core/format/index-file.js'
+import { encodeSettings } from '#core/log/topics/topic-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { loadIndex } from '#core/segment/seal.js'
 import { indexFileName, segmentFileName } from '#core/segment/segment-name.js'
@@ -24,7 +25,7 @@ class TopicsInMemory extends CountingFileSystem {
     this.calls++
     this.opened.add(path.basename(path.dirname(file)))
     const settings = { partitions: 1, codec: 'bytes', durability: 'os', segmentBytes: 4096, segmentEntries: 5 }
-    const bytes = Buffer.from(JSON.stringify({ version: 1, createdMs: 0, ...settings }))
+    const bytes = Buffer.from(encodeSettings({ createdMs: 0, ...settings }))
     return {
       read: (target: Uint8Array) => bytes.copy(target),
       size: () => bytes.length,

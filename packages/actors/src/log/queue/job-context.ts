@@ -1,7 +1,7 @@
 // What a handler gets and returns, in the worker's thread or in one of its own. Such a thread loads nothing else of the queue.
 
 import { invalidOption, Region, WalrusError } from '@walrus-log/core'
-import { noteCopy } from '../../runtime/memory/copies.js'
+import { noteCopy } from '../../runtime/copies.js'
 import type { ValueCodec } from '../values/codec.js'
 import { pack, unpack } from '../values/msgpack.js'
 import { DELAY_WORDS, isDelay, ownBytes, SAVED_BYTES_MAX } from './protocol/job-bounds.js'

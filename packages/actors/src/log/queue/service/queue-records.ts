@@ -15,7 +15,7 @@ import {
   readRecord,
   WalrusError,
 } from '@walrus-log/core'
-import { noteCopy } from '../../../runtime/memory/copies.js'
+import { noteCopy } from '../../../runtime/copies.js'
 import type { JobRecord, QueueBatches, QueueLog } from '../protocol/messages.js'
 import type { NewJob } from './job-table.js'
 import { decodeEntry, type Entry, headersOf, idOf, newJobOf } from './queue-format.js'
