@@ -193,12 +193,6 @@ export class SystemHost {
     if (refusal !== undefined) throw refusal
   }
 
-  /** For the test kit, whose system is killed instead of closed: drops the ports that would keep it in memory. */
-  release(): void {
-    this.#stopTaking()
-    this.part.transport.parcels.close()
-  }
-
   /** Paths of actors that have not ended. */
   async #living(): Promise<string[]> {
     const { actors } = await this.#inspectThreads(INSPECT_LATE_MS)

@@ -104,7 +104,6 @@ export class KitProcess {
   release(): void {
     this.#host.memory.markClosed()
     this.#host.groups.close()
-    this.#system.release()
   }
 }
 

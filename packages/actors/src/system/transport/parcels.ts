@@ -1,5 +1,6 @@
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort, threadId } from 'node:worker_threads'
 import { inNoContext } from '../../runtime/async-context.js'
+import { simulation } from '../../runtime/simulation.js'
 import { acceptPorts, type SentPort, sendPort } from '../../runtime/threads/offered-ports.js'
 import type { ActorMemory } from './actor-memory.js'
 import { emptyAll } from './hand-over.js'
@@ -37,6 +38,7 @@ export class Parcels {
     this.#channel = inNoContext(() => this.#channelOf(thread, life))
     this.#channel.onmessage = (event) => this.#early.set(...((event as MessageEvent).data as Posted))
     this.#channel.unref()
+    simulation.onKill(() => this.#channel.close())
     this.#stopAccepting = acceptPorts(this.#nameOf(thread), (offer, port) => {
       const sender = `${offer.thread}.${offer.life}`
       this.#in.set(sender, port)
