@@ -1,6 +1,6 @@
 import { relative } from 'node:path'
 import { defineConfig } from 'vitest/config'
-import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { BaseSequencer, ForksPoolWorker, type TestSpecification } from 'vitest/node'
 import { EVENTUALLY } from './packages/core/test/support/waiting.js'
 import { packageFolders, root } from './scripts/prepare.mjs'
 import { testLimitMs, USUAL_LIMIT_MS } from './scripts/test-limits.mjs'
@@ -21,6 +21,27 @@ class LongFirst extends BaseSequencer {
       return isLong(file) ? 'long' : slice.includes(file) ? 'sliced' : 'other'
     })
     return [...long, ...sliced, ...other]
+  }
+}
+
+/** Long enough that starting processes costs little. */
+const FORK_MS_MAX = 40_000
+const POOL = 'short-lived-forks'
+
+/** A process keeps the modules of all its test files, and a large heap slows every garbage collection and every start of a child. */
+class ShortLivedFork extends ForksPoolWorker {
+  override readonly name = POOL
+  readonly #startMs = performance.now()
+  /** Decided once for each file, because Vitest asks twice and expects one answer. */
+  #isYoung = true
+
+  override send(...args: Parameters<ForksPoolWorker['send']>): void {
+    this.#isYoung = performance.now() - this.#startMs < FORK_MS_MAX
+    super.send(...args)
+  }
+
+  canReuse(): boolean {
+    return this.#isYoung
   }
 }
 
@@ -54,7 +75,7 @@ export default defineConfig({
     setupFiles: 'scripts/vitest-globals.mjs',
     // Tests block their thread while they wait for workers, so they run in processes. Files share processes, because starting one takes as
     // long as running many files. A test that changes a global must restore it.
-    pool: 'forks',
+    pool: { name: POOL, createPoolWorker: (options) => new ShortLivedFork(options) },
     isolate: false,
     maxWorkers: WORKERS,
     sequence: { sequencer: LongFirst },

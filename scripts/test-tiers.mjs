@@ -53,10 +53,9 @@ export const ENTRIES = {
     ...below('examples', 'bank-account job-flows kafka leaderboard live-feed/page typescript-pool'),
     ...below('bench/test', 'peers tally'),
     ...below(`${CLUSTER}/fuzz`, 'commits credentials frames'),
-    `${CLUSTER}/applications/transactions/stories`,
     `${CLUSTER}/kafka/simulation/stories`,
     `${KAFKA}/fuzz/kafka-codec`,
-    ...below(`${STORE}/simulation`, 'mirror opening-crashes'),
+    `${STORE}/simulation/mirror`,
   ],
   deep: [
     ...Object.values(NEEDS).flat(),
@@ -65,6 +64,7 @@ export const ENTRIES = {
     `${CLUSTER}/controller/running`,
     ...below(`${CLUSTER}/nodes`, 'backup clients cold-clients cold-refused excluded-nodes failing-leader health hosts'),
     ...below(`${CLUSTER}/nodes`, 'killed-nodes lost-files majority securing shortened store-tier threads waiting'),
+    ...below(`${CLUSTER}/nodes`, 'restore rights'),
     ...below(STORE, 'chaos host/durability host/failures host/lost-objects host/recurring host/transactions'),
     `${COMMAND}/soak`,
     ...below('scripts/test', 'release toolchains'),
@@ -73,15 +73,19 @@ export const ENTRIES = {
     // Slow simulations and searches.
     `${KAFKA}/fuzz`,
     ...below(ACTORS, 'journal/simulation/reminders queue/progress'),
-    ...below(CLUSTER, 'disasters fuzz kafka/simulation programs/group-admin'),
-    ...below(`${CLUSTER}/applications`, 'bank queues/progress queues/seeds sinks/cluster transactions'),
-    ...below(`${CLUSTER}/world`, 'many-clients outage securing tier'),
+    ...below(CORE, 'backup/backup-power simulation/exhaustive'),
+    `${STORE}/simulation/opening-crashes`,
+    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation programs/group-admin shared/progress slow-jobs'),
+    ...below(`${CLUSTER}/queue`, 'application-faults worker-faults'),
+    ...below(`${CLUSTER}/applications`, 'bank queues/progress queues/seeds sinks/cluster stories transactions'),
+    ...below(`${CLUSTER}/world`, 'backup balancing many-clients outage securing tier'),
     // Further kills and faults of features that the full tier already runs on real files, threads and processes.
     ...below(`${ACTORS}/log`, 'damaged-directory failing-disk leaks shared-syncs writer-death writer-death-mixed'),
+    `${ACTORS}/log/shortened`,
     ...below(`${ACTORS}/entities`, 'kill stray-errors'),
     ...below(`${ACTORS}/transaction`, 'crashes faults'),
     ...below(ACTORS, 'group/each-kill journal/kill subscription/kill system/environment transport/kill'),
-    ...below(`${CLUSTER}/shared`, 'mirror unwell'),
+    ...below(`${CLUSTER}/shared`, 'blocked mirror unwell'),
     ...below(KAFKA, 'embedded/shortened offsets/clients-in-turn'),
     ...below(COMMAND, 'object-store secured'),
     'packages/console/test/secured',
@@ -90,10 +94,9 @@ export const ENTRIES = {
 
 /** The full tier's longest files, which start first. */
 export const LONG = [
-  ...below('test', 'face released/programs released/released released/services'),
+  ...below('test', 'face released/programs released/rare-files released/released released/services'),
   ...below('scripts/test', 'budgets collections guides package tutorial'),
   `${ACTORS}/queue/service-simulation`,
-  `${CLUSTER}/nodes/rights`,
   ...below(`${CLUSTER}/shared`, 'simulation takeover'),
   ...below('packages/console/test', 'lists page queues'),
 ]
