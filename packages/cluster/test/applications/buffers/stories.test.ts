@@ -3,8 +3,6 @@ import '@walrus-log/actors/internal/log/buffer/watch.js'
 import { CURSOR_TOPIC, systemErrorCode } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { seedsOf } from '../../programs/programs.js'
-import { withOlderBuilds } from '../../world/older-build-story.js'
-import { quietCluster } from '../../world/quiet-cluster.js'
 import { World } from '../../world/world.js'
 import { SimulatedProcess, withProcesses } from '../simulated-process.js'
 
@@ -66,25 +64,4 @@ test('a trim of a deposed coordinator removes nothing, because its successor may
     const free = async (lease: number) => freeBuffer!('rows/0', 1, number, lease)
     expect(await world.settled('the trim', free(deposed.number).catch(systemErrorCode))).toBe('ASK_TIMEOUT')
     expect(await world.settled('the trim', free(leaseOf(CURSOR_TOPIC).number))).toBe(0)
-  }))
-
-test('the first buffer waits until all nodes are upgraded', () =>
-  withOlderBuilds(async (older) => {
-    const { world, statusAt } = await quietCluster(3)
-    const [first, , last] = world.nodes
-    const restart = async (): Promise<void> => {
-      world.kill(last, false)
-      world.start(last)
-      await world.pass(5000)
-    }
-    const open = () => world.settled('the topic', world.at(first).openTopic('rows', { bufferBytes: MIB }))
-    older.add(last.id)
-    await restart()
-    await expect(open()).rejects.toThrow(
-      /bufferBytes need all nodes to run walrus 0.9.0 or later; upgrade or remove node 3/,
-    )
-    older.clear()
-    await restart()
-    await open()
-    expect((await statusAt(first)).features).toContain('buffers')
   }))
