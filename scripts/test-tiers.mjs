@@ -72,23 +72,28 @@ export const ENTRIES = {
     'bench/test',
     // Slow simulations and searches.
     `${KAFKA}/fuzz`,
-    ...below(ACTORS, 'journal/simulation/reminders queue/progress'),
-    ...below(CORE, 'backup/backup-power simulation/exhaustive'),
+    ...below(ACTORS, 'journal/simulation/reminders memory/lane-slot-interleaving queue/progress'),
+    ...below(CORE, 'backup/backup-power backup/cut simulation/exhaustive simulation/stories'),
     `${STORE}/simulation/opening-crashes`,
-    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation programs/group-admin shared/progress slow-jobs'),
-    ...below(`${CLUSTER}/queue`, 'application-faults worker-faults'),
-    ...below(`${CLUSTER}/applications`, 'bank queues/progress queues/seeds sinks/cluster stories transactions'),
-    ...below(`${CLUSTER}/world`, 'backup balancing many-clients outage securing tier'),
+    ...below(CLUSTER, 'disasters fuzz kafka/cursors kafka/simulation shared/progress slow-jobs'),
+    ...below(`${CLUSTER}/programs`, 'group-admin moving-partitions programs'),
+    ...below(`${CLUSTER}/queue`, 'application-faults kills worker-faults'),
+    ...below(`${CLUSTER}/applications`, 'bank denials local-records queues/progress queues/read-cost queues/seeds'),
+    ...below(`${CLUSTER}/applications`, 'scheduling sinks stories transactions'),
+    ...below(`${CLUSTER}/world`, 'backup balancing hand-trimmed limits many-clients outage securing stories'),
+    ...below(`${CLUSTER}/world`, 'threads tier tier-copies tiered'),
     // Further kills and faults of features that the full tier already runs on real files, threads and processes.
     ...below(`${ACTORS}/log`, 'damaged-directory failing-disk leaks shared-syncs writer-death writer-death-mixed'),
-    `${ACTORS}/log/shortened`,
-    ...below(`${ACTORS}/entities`, 'kill stray-errors'),
+    ...below(`${ACTORS}/log`, 'damaged-companions missing-folders moves shortened'),
+    ...below(ACTORS, 'group/compaction group/edited-letters group/faults system/ends system/modules'),
+    ...below(`${ACTORS}/entities`, 'kill repairs stray-errors'),
     ...below(`${ACTORS}/transaction`, 'crashes faults'),
     ...below(ACTORS, 'group/each-kill journal/kill subscription/kill system/environment transport/kill'),
-    ...below(`${CLUSTER}/shared`, 'blocked mirror unwell'),
-    ...below(KAFKA, 'embedded/shortened offsets/clients-in-turn'),
-    ...below(COMMAND, 'object-store secured'),
-    'packages/console/test/secured',
+    ...below(`${CLUSTER}/shared`, 'blocked features mirror relay unwell'),
+    ...below(KAFKA, 'embedded/partitions embedded/shortened offsets/clients-in-turn'),
+    `${STORE}/host/queues`,
+    ...below(COMMAND, 'entity-repairs growing interrupt object-store on-call order other-tools rotated secured'),
+    ...below('packages/console/test', 'lists queues secured'),
   ],
 }
 
@@ -98,7 +103,7 @@ export const LONG = [
   ...below('scripts/test', 'budgets collections guides package tutorial'),
   `${ACTORS}/queue/service-simulation`,
   ...below(`${CLUSTER}/shared`, 'simulation takeover'),
-  ...below('packages/console/test', 'lists page queues'),
+  'packages/console/test/page',
 ]
 
 /** Its projects have no lockfiles, so another package's release can fail it. It is a step of its own in the deep tier. */
@@ -108,7 +113,7 @@ export const TOOLCHAINS = 'scripts/test/toolchains.test.ts'
 export const UNSLICED = [
   ...below('test', 'face release-data released/upgrade'),
   ...below('test/runbook', 'advice-nodes advice-outages backups disks full-cursors full-topic host nodes rescue'),
-  ...below('test/runbook', 'secrets store'),
+  ...below('test/runbook', 'full-queue secrets store'),
   ...below(`${ACTORS}/queue`, 'decode-cost read-cost saves'),
   ...below(COMMAND, 'object-store soak'),
 ]

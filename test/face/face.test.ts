@@ -48,8 +48,8 @@ function sharedTests(host: Host): void {
 
 // These come first, because `walrus topics` reads the statistics of every topic.
 describe('the command with --cluster', () => commandTests(cluster))
-describe.each([log, shared, cluster])('with a $kind', sharedTests)
-describe.each([secured])('with a $kind', { tags: 'deep' }, sharedTests)
+describe.each([log, shared])('with a $kind', sharedTests)
+describe.each([cluster, secured])('with a $kind', { tags: 'deep' }, sharedTests)
 describe('buffers in the test kit', () => bufferTests('test kit'))
 describe('queues in the test kit', () => queueTests('test kit'))
 
