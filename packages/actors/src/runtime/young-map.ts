@@ -32,9 +32,9 @@ export class YoungMap<Key, Value> {
     this.#map.set(key, value)
   }
 
-  delete(key: Key): void {
+  delete(key: Key): boolean {
     this.#deletions++
-    this.#map.delete(key)
+    return this.#map.delete(key)
   }
 
   clear(): void {

@@ -43,6 +43,7 @@ import { isInEntity } from '../../journal/tracing.js'
 import { refusedInDoubt } from '../../log/common/errors.js'
 import { pack, unpack } from '../../log/values/msgpack.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
+import { YoungMap } from '../../runtime/young-map.js'
 import type { ReplyTarget } from '../../system/kernel/asks.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
 import { isActorRef } from '../../system/kernel/ref.js'
@@ -112,7 +113,7 @@ export class InboxRoute extends EntityRoute {
   readonly #id: string
   #phase: Phase = 'inbox'
   /** By number, in send order. */
-  readonly #calls = new Map<number, InboxCall>()
+  readonly #calls = new YoungMap<number, InboxCall>()
   /** Open calls by key, excluding subscription records. Counting slows down asks, so it begins with the first record that could skip the inbox. */
   #othersByKey: Map<string, number> | undefined
   #writer: AnonymousWriter | undefined

@@ -7,6 +7,7 @@ import { pack, unpack } from '../../log/values/msgpack.js'
 import { inNoContext } from '../../runtime/async-context.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
 import { queueMicrotask } from '../../runtime/timers.js'
+import { YoungMap } from '../../runtime/young-map.js'
 import type { KernelParts } from '../../system/kernel/parts.js'
 import { keyText } from '../entity-type.js'
 import type { EntityRelay } from '../storage/entity-log.js'
@@ -55,7 +56,7 @@ export interface RelayInboxOptions {
 export class RelayInbox {
   readonly #options: RelayInboxOptions
   /** The session of each unanswered call's sender. */
-  readonly #senders = new Map<number, number>()
+  readonly #senders = new YoungMap<number, number>()
   /** This turn's answers, by session. */
   readonly #outbox = new Map<number, { answers: RelayedAnswers | null; isProven: boolean }>()
   #outboxBytes = 0

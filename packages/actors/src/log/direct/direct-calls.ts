@@ -1,4 +1,5 @@
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
+import { YoungMap } from '../../runtime/young-map.js'
 import type { DistantPartition } from '../forward/protocol/destination.js'
 import type { RelayReply, RelayRequest } from '../forward/protocol/relay.js'
 import type { QueueRequest } from '../queue/protocol/messages.js'
@@ -25,7 +26,7 @@ export class DirectCalls {
   awaited = 0
   readonly #output: frames.FrameWriter
   readonly #forward: (request: QueueRequest) => Promise<unknown>
-  readonly #calls = new Map<number, DirectCall>()
+  readonly #calls = new YoungMap<number, DirectCall>()
   /** The connection does not keep the process alive. */
   readonly #keepAlive = new KeepAlive()
   /** The offsets that recent acknowledgements have called new jobs. */
