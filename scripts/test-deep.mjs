@@ -11,7 +11,7 @@ import { fullHashOf } from './git.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root } from './prepare.mjs'
 import { cloneAt, lockMachine } from './release/clone.mjs'
-import { filesOf, TOOLCHAINS } from './test-tiers.mjs'
+import { deepFiles, TOOLCHAINS } from './test-tiers.mjs'
 
 /**
  * @typedef {object} Part
@@ -34,8 +34,7 @@ const seed = randomInt(1, 1e9)
 
 /** One step for each package's tests, so that a failed step is quick to repeat. */
 function testFolders() {
-  const files = filesOf('deep').filter((file) => file !== TOOLCHAINS)
-  return [...new Set(files.map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))]
+  return [...new Set(deepFiles().map((file) => file.replace(/^((?:packages\/)?[^/]+).*/, '$1')))]
 }
 
 /** @type {Record<string, Part>} */

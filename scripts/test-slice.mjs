@@ -6,7 +6,7 @@ import { buildEarlier, canBuild, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { git } from './git.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { root, runNode } from './prepare.mjs'
-import { filesOf, needOf, partOfRotation, rotatingFiles, TOOLCHAINS, testFiles } from './test-tiers.mjs'
+import { deepFiles, needOf, partOfRotation, rotatingFiles, testFiles } from './test-tiers.mjs'
 
 const { values, positionals } = readOptions(
   'Runs a few files of the deep tier. Each commit has the next part of a rotation.',
@@ -26,9 +26,8 @@ function readTurn() {
 /** @param {string} heading @param {string[]} files */
 const print = (heading, files) => process.stdout.write(`${heading}:\n${files.map((file) => `  ${file}\n`).join('')}`)
 
-const deepFiles = filesOf('deep').filter((file) => file !== TOOLCHAINS)
 let files = positionals.flatMap((path) => {
-  const named = deepFiles.filter((file) => `${file}/`.startsWith(`${path}/`))
+  const named = deepFiles().filter((file) => `${file}/`.startsWith(`${path}/`))
   return named.length > 0 ? named : refuse(`${path} is in no slice; run it with 'npm test -- ${path}'`)
 })
 if (files.length > 0) print('Files of the deep tier', files)

@@ -161,8 +161,11 @@ export const filesOf = (tier) =>
     (file) => tierOf(file) === tier || (tier === 'deep' && DEEP_TAG.test(readFileSync(join(root, file), 'utf8'))),
   )
 
+/** The files that have deep tests, except the toolchains. */
+export const deepFiles = () => filesOf('deep').filter((file) => file !== TOOLCHAINS)
+
 /** The files from which `.ci/run` takes its slice. */
-export const rotatingFiles = () => filesOf('deep').filter((file) => file !== TOOLCHAINS && !isListed(UNSLICED, file))
+export const rotatingFiles = () => deepFiles().filter((file) => !isListed(UNSLICED, file))
 
 /**
  * Any `count` consecutive turns have every file once. The files are dealt like cards, because neighbours tend to be equally slow.

@@ -1,12 +1,13 @@
 // Runs the deep tier of a release in a small repository, whose part `chaos` has two cheap steps.
 
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../packages/core/test/support/temporary.js'
 import { root } from '../prepare.mjs'
+import { gitIn } from './repository.js'
 
 const SCRIPTS = [
   ...'test-deep deep-steps test-tiers prepare options child git npm node-version'.split(' '),
@@ -25,13 +26,7 @@ const stepThat = (ending: string): string => `
 function repository() {
   const [directory, scratch] = [temporaryDirectory(), temporaryDirectory()].map((folder) => fs.realpathSync(folder))
   const env = { PATH: process.env['PATH'], HOME: scratch, TMPDIR: scratch, WALRUS_EARLIER_BUILD: 'some checkout' }
-  const git = (...words: string[]): string =>
-    execFileSync('git', ['-c', 'user.name=Test', '-c', 'user.email=test@example.org', ...words], {
-      cwd: directory,
-      env,
-      encoding: 'utf8',
-      stdio: 'pipe',
-    }).trim()
+  const git = gitIn(directory, env)
   const writeStep = (ending: string) => fs.writeFileSync(join(directory, 'scripts/chaos.mjs'), stepThat(ending))
   function commitStep(ending: string): string {
     writeStep(ending)

@@ -1,7 +1,7 @@
 // Runs the release script in a small repository: copies of the scripts and of the files that it edits, with a stand-in for the slow
 // program that writes the data. The versions are made up, so that these tests outlast a real release.
 
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -9,6 +9,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../packages/core/test/support/temporary.js'
 import { readJson, root } from '../prepare.mjs'
 import { isAtLeast, LIST_FILE } from '../release/releases.mjs'
+import { gitIn } from './repository.js'
 
 const GUIDE = 'docs/operating/upgrading.md'
 const MANIFESTS = ['.', 'bench', 'examples', 'test', 'packages/core'].map((folder) => `${folder}/package.json`)
@@ -38,13 +39,7 @@ function repository() {
     fs.mkdirSync(dirname(join(directory, file)), { recursive: true })
     fs.writeFileSync(join(directory, file), text)
   }
-  const git = (...words: string[]): string =>
-    execFileSync('git', ['-c', 'user.name=Test', '-c', 'user.email=test@example.org', ...words], {
-      cwd: directory,
-      env,
-      encoding: 'utf8',
-      stdio: 'pipe',
-    }).trim()
+  const git = gitIn(directory, env)
   function commit(): string {
     git('add', '--all')
     git('commit', '--message', 'Change')

@@ -11,12 +11,14 @@ const CGROUPS = '/sys/fs/cgroup'
 /** Returns '' for a file that cannot be read. */
 type ReadText = (file: string) => string
 
+/** The host's memory, or the container's limit if that is lower. Without a limit, `constrainedMemory` returns 0 or 2 ** 64. */
+export const usableMemoryBytes = (): number => Math.min(process.constrainedMemory() || Infinity, totalmem())
+
 let cores: number | undefined
 
 /** The number of usable cores, capped by the process's CPU quota and by its memory limit (one core per 128 MiB). */
 export function usableCores(): number {
-  // Without a limit this is 0 or 2 ** 64.
-  cores ??= coresWithin(availableParallelism(), Math.min(process.constrainedMemory() || Infinity, totalmem()), readText)
+  cores ??= coresWithin(availableParallelism(), usableMemoryBytes(), readText)
   return cores
 }
 

@@ -82,7 +82,7 @@ export function requireScratch(): Scratch {
 
 /** Hashes bytes from any memory, by copying them into this thread's scratch memory. */
 export function hashCopied(source: Buffer, from: number, to: number): number {
-  const { bytes, code } = scratch ?? requireScratch()
+  const { bytes, code } = requireScratch()
   const total = to - from
   if (total <= COPY_BYTES) {
     source.copy(bytes, 0, from, to)

@@ -1,7 +1,7 @@
 // Adds up what the consumers of a process have prefetched. Each thread publishes its sum in its client slot of each log, so the sum of a thread
 // that dies vanishes with its slot.
 
-import { totalmem } from 'node:os'
+import { usableMemoryBytes } from '@walrus-log/core'
 import {
   CLIENT_BUFFERED_KIB_AT,
   CLIENT_BUFFERED_LIFE_AT,
@@ -33,8 +33,7 @@ export class ConsumerBuffers {
   #own: Usage = { bytes: 0, partitions: 0 }
 
   constructor(client: LogClient) {
-    // Without a limit, `constrainedMemory` returns 0 or 2 ** 64.
-    bytesMax ??= MEMORY_SHARE * Math.min(process.constrainedMemory() || Infinity, totalmem())
+    bytesMax ??= MEMORY_SHARE * usableMemoryBytes()
     this.bytesMax = bytesMax
     this.#client = client
   }
