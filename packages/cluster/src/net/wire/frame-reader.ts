@@ -1,5 +1,7 @@
 // Splits a socket's bytes into frames: a four-byte little-endian length, then that many bytes, which are UTF-8 in the text protocol.
 
+import { noteCopy } from '@walrus-log/actors/internal/runtime/copies.js'
+
 const LENGTH_BYTES = 4
 
 /** The maximum length of a request. Greater lengths are invalid, so they can be used to identify another protocol on the same port. */
@@ -37,6 +39,7 @@ export class FrameReader {
 
   /** Call only after `next` has returned undefined. */
   add(chunk: Buffer): void {
+    noteCopy(chunk.length)
     this.#chunk = chunk
     this.#position = 0
   }
