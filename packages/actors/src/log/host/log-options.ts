@@ -30,6 +30,11 @@ export type LogOptions = {
    * docs/guide/object-store.md.
    */
   store?: string | StoreOptions | undefined
+  /**
+   * Opens a mirrored directory for writing without its store. Nothing is uploaded until it is next opened with `store`. Default: false. See
+   * docs/reference/object-store.md.
+   */
+  offline?: boolean | undefined
   /** Selects a separate log within the directory, with a lock of its own. Default: `$WALRUS_INSTANCE_KEY`, or `'default'`. */
   namespace?: string | undefined
   /**
@@ -108,6 +113,7 @@ export const logOptions = z.later(() =>
     durability: z._default(durability(), 'disk'),
     // The store's package validates this option, and keeps secrets out of its messages.
     store: z.optional(z.known<string | StoreOptions>(() => true, 'a store')),
+    offline: z._default(z.boolean(), false),
     namespace: z._default(z.string(), () => process.env['WALRUS_INSTANCE_KEY'] || 'default'),
     readOnly: z._default(z.boolean(), false),
     shared: z._default(z.union([z.boolean(), z.strictObject({ timeoutMs: z.optional(z.whole(1)) })]), false),
