@@ -2,6 +2,8 @@
 // package does not load zod. Checks that run per message, or before any schema is loaded, are written by hand and throw the same errors.
 
 import { WalrusError } from './errors.js'
+import { tagOf } from './is-error.js'
+import { isPlainObject } from './realms.js'
 import { looksSecret, shown } from './shown.js'
 
 interface Issue {
@@ -46,16 +48,62 @@ const UNLISTED = ['destination', 'isCommand', 'isGuest', 'mustExist']
 
 /** Returns the options with their defaults. Throws `INVALID_ARGUMENT`, whose `field` names the wrong option. */
 export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, wording: Wording = {}): Filled {
-  let error: WalrusError
+  let error: WalrusError | undefined
   try {
     const parsed = schema.safeParse(options)
-    if (parsed.success) return parsed.data
-    error = errorOf(innermost(parsed.error.issues[0]), schema as unknown as Schema, options, wording)
+    if (parsed.success) {
+      error = maybeNotPlain(options, parsed.data, wording.name)
+      if (error === undefined) return parsed.data
+    } else error = errorOf(innermost(parsed.error.issues[0]), schema as unknown as Schema, options, wording)
   } catch (cause) {
     // A getter or a proxy trap threw.
     throw unreadableOptions(cause, wording.name)
   }
   throw error
+}
+
+/**
+ * A schema reads any object as options, and one without properties, such as a `Temporal.Duration`, as empty ones. This finds the objects
+ * that it has read by their copies in the result.
+ */
+function maybeNotPlain(given: unknown, filled: unknown, field: string | undefined): WalrusError | undefined {
+  if (given === filled || !isObject(given) || !isObject(filled) || !isPlainObject(filled)) return undefined
+  if (!isPlainObject(given)) return notPlain(field ?? 'options', given)
+  for (const name in filled) {
+    if (!isObject(filled[name])) continue
+    const error = maybeNotPlain(given[name], filled[name], field === undefined ? name : `${field}.${name}`)
+    if (error !== undefined) return error
+  }
+  return undefined
+}
+
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null
+
+function notPlain(field: string, value: object, call?: string): WalrusError {
+  const tag = tagOf(value)
+  const kind = typeof tag === 'string' && /^[\w.]{1,40}$/.test(tag) ? tag : 'a class'
+  return invalid(field, `${field} must be a plain object, such as a literal; got an instance of ${kind}`, call)
+}
+
+/**
+ * Throws unless `options` is a plain object with no other names than `known`. For nested options, `within` is the outer option's name
+ * followed by a dot. This may run for each message, so it allocates nothing.
+ */
+export function checkOptionNames(options: unknown, known: readonly string[], call?: string, within = ''): void {
+  const field = within === '' ? 'options' : within.slice(0, -1)
+  if (!isObject(options)) throw invalidOption(field, 'an object', options, call)
+  let error: WalrusError | undefined
+  try {
+    if (!isPlainObject(options)) error = notPlain(field, options, call)
+    for (const name in options) {
+      // Skip names that were added to `Object.prototype`.
+      if (known.includes(name) || (name in Object.prototype && !Object.hasOwn(options, name))) continue
+      error ??= unknownOption(within + name, known, call)
+    }
+  } catch (cause) {
+    throw unreadableOptions(cause, field)
+  }
+  if (error !== undefined) throw error
 }
 
 /** Pass the function's name as `call` if the option's name alone is ambiguous. */

@@ -23,6 +23,29 @@ export const isErrorOf = (name: 'RangeError' | 'SyntaxError' | 'TypeError', valu
 const hasTag = (value: unknown, tag: string): boolean =>
   typeof value === 'object' && value !== null && tagOf(value) === tag
 
+/** A `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. The last two are spelt out, so that a program needs no types for `Temporal`. */
+export type Time =
+  | Date
+  | {
+      /** Milliseconds since 1970. */
+      readonly epochMilliseconds: number
+      /** The class. */
+      readonly [Symbol.toStringTag]: 'Temporal.Instant' | 'Temporal.ZonedDateTime'
+    }
+
+/** The milliseconds since 1970 of a `Time`. Returns undefined for other values, and for an invalid date. Never throws. */
+export function timeMsOf(value: unknown): number | undefined {
+  try {
+    const isTemporal = hasTag(value, 'Temporal.Instant') || hasTag(value, 'Temporal.ZonedDateTime')
+    const ms = isTemporal
+      ? (value as Temporal.Instant).epochMilliseconds
+      : isDate(value) && Date.prototype.getTime.call(value)
+    return Number.isSafeInteger(ms) ? (ms as number) : undefined
+  } catch {
+    return undefined
+  }
+}
+
 /** An object literal, or an object without a prototype. */
 export function isPlainObject(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
