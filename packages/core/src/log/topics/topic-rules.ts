@@ -1,4 +1,5 @@
 import { WalrusError } from '../../errors.js'
+import { isDeepEqual } from '../../realms.js'
 import { shown } from '../../shown.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { isKeptForever } from './cleanup-config.js'
@@ -16,8 +17,8 @@ import {
 // Validates topic requests, on a single host and in a cluster. `TopicStore` does not apply these rules, because it also stores settings
 // that a cluster has already committed, possibly under an earlier version.
 
-/** Only the log itself records features. */
-const SETTINGS: Record<Exclude<keyof TopicRequest, 'features'>, true> = {
+/** Only the log itself records features, and its default durability. */
+const SETTINGS: Record<Exclude<keyof TopicRequest, 'features' | 'defaultDurability'>, true> = {
   partitions: true,
   codec: true,
   durability: true,
@@ -34,6 +35,10 @@ const SETTINGS: Record<Exclude<keyof TopicRequest, 'features'>, true> = {
   owner: true,
   kafka: true,
 }
+
+/** Whether the topic has no durability of its own, and takes the log's default. */
+export const followsDefault = ({ durability, defaultDurability }: TopicConfig): boolean =>
+  isDeepEqual(durability, defaultDurability)
 
 /** Drops unknown settings from a request received over the network. */
 export function knownSettings(request: object): TopicRequest {
