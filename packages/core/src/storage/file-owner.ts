@@ -1,6 +1,11 @@
-// Lets root write to another user's log, as a command does under `sudo`, without leaving files that this user cannot write.
+// Who may use the files that Walrus creates. Root can write to another user's log, as a command does under `sudo`, without leaving files that
+// this user cannot write.
 
 import fs from 'node:fs'
+
+/** Other users get no access to a new file or folder. The umask decides what its group gets. */
+export const FILE_MODE = 0o660
+export const FOLDER_MODE = 0o770
 
 /** Holds `UID:GID`. It is in the environment, because new threads inherit that. */
 const VARIABLE = 'WALRUS_INTERNAL_FILE_OWNER'
