@@ -31,7 +31,7 @@ export function trimmedGapStart(
   const { name } = topic.config
   const files = backend.filesOf?.(name, index)
   if (files === undefined) return Promise.resolve(offsets.first)
-  const start = search(name, files, offsets, pace).catch((error) => {
+  const start = search(topic.config, files, offsets, pace).catch((error) => {
     delete starts[index]
     // Assume that there is no gap to skip if the files are damaged, are in an object store, or have been removed in the meantime.
     if (isWalrusError(error) || systemErrorCode(error) !== 'UNKNOWN') return offsets.first
@@ -42,7 +42,7 @@ export function trimmedGapStart(
 }
 
 async function search(
-  name: string,
+  { name, bufferBytes }: TopicConfig,
   { fs, directory, emptyOffsets }: PartitionFiles,
   { first, end }: PartitionOffsets,
   pace: ReadPace,
@@ -50,7 +50,8 @@ async function search(
   const names = fs.list(directory)
   const [oldest = end, second = end] = segmentBases(names)
   const empty = emptyOffsets?.(oldest)
-  let start = Math.min(oldest, first)
+  // A buffer frees the hidden records after a group's cursor, and whole segments of them leave no note. It frees no record that a group has to read.
+  let start = bufferBytes ? 0 : Math.min(oldest, first)
   for (const tail of hiddenTails(names)) if (tail.end === oldest) start = Math.min(start, tail.start)
   while (empty?.has(start - 1)) start--
   if (oldest > first) return start

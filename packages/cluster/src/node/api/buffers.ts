@@ -1,7 +1,7 @@
 // Gives the keeper of buffers access to the cluster's partitions. `GroupApi` runs the keeper beside the group coordinator.
 
 import type { BufferPort } from '@walrus-log/actors/internal/log/buffer/keeper.js'
-import { systemErrorCode } from '@walrus-log/core'
+import { type PartitionKey, systemErrorCode } from '@walrus-log/core'
 import { partitionKey } from '../../metadata/catalog.js'
 import type { PartDependencies } from '../part.js'
 import { topicDeletedError } from '../topics.js'
@@ -21,6 +21,10 @@ const EXPECTED = /^(NO_QUORUM|MAILBOX_FULL|ACTOR_\w+|UNKNOWN_TOPIC)$/
 /** `cursorsLease` is the coordinator's lease. */
 export function nodeBufferPort(options: NodeBufferOptions, cursorsLease: number): BufferPort {
   const { machine, node, catalog, topics, links, majority, tasks, reads, topicAdmin } = options
+  const keyOf = ({ topic, createdMs, partition }: PartitionKey): string => {
+    if (catalog.topics.get(topic)?.createdMs !== createdMs) throw topicDeletedError(partitionKey(topic, partition))
+    return catalog.keyOf(topic, partition)
+  }
   return {
     clock: machine,
     async configOf({ topic, createdMs }) {
@@ -28,12 +32,18 @@ export function nodeBufferPort(options: NodeBufferOptions, cursorsLease: number)
       await topics.refresh(majority.signal)
       return catalog.topics.get(topic)?.createdMs === createdMs ? catalog.configOf(topic) : undefined
     },
-    async free({ topic, createdMs, partition }, before) {
-      if (catalog.topics.get(topic)?.createdMs !== createdMs) throw topicDeletedError(partitionKey(topic, partition))
-      const key = catalog.keyOf(topic, partition)
+    async free(partition, before) {
+      const key = keyOf(partition)
       const { holder, number } = reads.leaseOf(key)
       const leader = holder === node ? topicAdmin.methods : links.to(holder, CALL_MS)
       return leader.freeBuffer(key, before, number, cursorsLease)
+    },
+    async read(partition, from, bytesMax) {
+      const key = keyOf(partition)
+      const { holder } = reads.leaseOf(key)
+      const first = catalog.trimmed(key)
+      const leader = holder === node ? reads.methods : links.to(holder, CALL_MS)
+      return { first, batches: (await leader.read(key, Math.max(from, first), bytesMax))?.bytes }
     },
     onFailed({ topic }, error) {
       if (!EXPECTED.test(systemErrorCode(error))) tasks.failed(`freeing topic ${topic}`, error)

@@ -1,6 +1,6 @@
 // Keeps the buffers of a single-host log. Loaded only if the log has one.
 
-import { type Cursors, type GroupCursors, type KeptBytes, systemErrorCode } from '@walrus-log/core'
+import { type Cursors, type GroupCursors, type KeptBytes, type PartitionKey, systemErrorCode } from '@walrus-log/core'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { BufferKeeper, bufferStats, slowestOf } from '../../buffer/keeper.js'
 import type { BufferStats } from '../../buffer/protocol.js'
@@ -9,7 +9,7 @@ import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { deletedTopicError } from '../../common/errors.js'
 import { SharedPartition } from '../../common/shared-partition.js'
 import type { ReaderPool } from '../../pool/reader-pool.js'
-import { type HostServices, openTarget, targetConfig, warner } from './host-services.js'
+import { type HostServices, openTarget, partitionReader, targetConfig, warner } from './host-services.js'
 
 export interface HostBuffers {
   keeper: BufferKeeper
@@ -38,13 +38,16 @@ export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {
   const warn = warner('WALRUS_BUFFER_FAILED', host)
   /** The last measurement of each partition, which saves reading its files until it is trimmed or rolls. */
   const measured = new WeakMap<PartitionPlace, KeptBytes & { first: number; end: SharedPartition['durable'] }>()
+  const placeOf = async (key: PartitionKey): Promise<PartitionPlace> => {
+    const topic = await (host.placeOf(key.topic) ?? openTarget(host, key))
+    if (topic.config.createdMs !== key.createdMs) throw deletedTopicError(key.topic)
+    return topic.partitions[key.partition]
+  }
   const keeper = new BufferKeeper(log, {
     clock,
     configOf: (key) => targetConfig(host, key),
     async free(key, before) {
-      const topic = await (host.placeOf(key.topic) ?? openTarget(host, key))
-      if (topic.config.createdMs !== key.createdMs) throw deletedTopicError(key.topic)
-      const place = topic.partitions[key.partition]
+      const place = await placeOf(key)
       const shared = new SharedPartition(memory, place.slot)
       const offset = Math.min(before, shared.durableOffset)
       if (offset > shared.firstOffset) await host.trim(place.slot, offset)
@@ -57,6 +60,14 @@ export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {
       const kept = await host.pool.store.keptBytes(place.directory, first, end, last?.near)
       measured.set(place, { ...kept, first, end })
       return kept.bytes
+    },
+    async read(key, from, bytesMax) {
+      const place = await placeOf(key)
+      const shared = new SharedPartition(memory, place.slot)
+      const first = shared.firstOffset
+      const start = Math.max(from, first)
+      const read = partitionReader(host.pool, shared, key.topic, place)
+      return { first, batches: start < shared.durableOffset ? await read(start, bytesMax) : undefined }
     },
     onFailed({ topic, partition }, error) {
       // A trim or a deletion has removed a file meanwhile.
