@@ -4,7 +4,7 @@ const CHECK_MS = 1000
 
 /** @param {import('walrus-log').Walrus} walrus @param {typeof import('./steps.js')} steps */
 export async function startFlow(walrus, { probe, encode, publish }) {
-  // A failed parent can be retried for a week, so done jobs and their ids must last longer.
+  // A failed parent needs its done children when it is retried, so they are kept for two weeks.
   /** @returns {Promise<import('walrus-log').JobQueue<any, any>>} */
   const open = (/** @type {string} */ name) => walrus.queue(name, { keepMs: 14 * 86_400_000 })
   const [uploads, videos, parts, releases] = await Promise.all(['uploads', 'videos', 'parts', 'releases'].map(open))

@@ -4,4 +4,4 @@ export interface Mail {
   to: string
 }
 
-export class Mails extends Queue<Mail>('mails', { keepMax: 1000, keepFailedMax: 100_000 }) {}
+export class Mails extends Queue<Mail>('mails', { keepMax: 1000 }) {}

@@ -391,8 +391,8 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
 
 function Limits({ limits }: Queue): JSX.Element {
   const { concurrency, concurrencyPerTenant, ratePerSecond, keepMs, keepFailedMs, keepMax, keepBytesMax } = limits
-  const kept = (ms: number | undefined, most: number): string =>
-    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}, at most ${count(most)}${keepBytesMax === undefined ? '' : ` and ${count(keepBytesMax)} bytes`}`
+  const kept = (ms: number | undefined, most: number | undefined, bytes?: number): string =>
+    `${ms === undefined ? 'without a time limit' : `for ${duration(ms / 1000)}`}${most === undefined ? '' : `, at most ${count(most)}`}${bytes === undefined ? '' : ` and ${count(bytes)} bytes`}`
   return (
     <Card title="Limits">
       <Facts
@@ -400,8 +400,8 @@ function Limits({ limits }: Queue): JSX.Element {
           ['Running jobs', String(concurrency ?? 'no limit')],
           ['Per tenant', String(concurrencyPerTenant ?? 'no limit')],
           ['Starts per second', String(ratePerSecond ?? 'no limit')],
-          ['Done jobs', `kept ${kept(keepMs, keepMax!)}`],
-          ['Failed jobs', `kept ${kept(keepFailedMs, limits.keepFailedMax ?? keepMax!)}`],
+          ['Done jobs', `kept ${kept(keepMs, keepMax, keepBytesMax)}`],
+          ['Failed jobs', `kept ${kept(keepFailedMs, limits.keepFailedMax)}`],
         ]}
       />
     </Card>

@@ -152,8 +152,10 @@ const editOptions = z.later(() =>
   }),
 )
 
-/** Checked options. `edited` is the encoded value of a `LetterEdit`. */
-export type LetterRunOptions = RedriveOptions & { edited?: Uint8Array | null }
+type LetterTest = (record: LogRecord<unknown>, letter: DeadLetter) => boolean
+
+/** Checked options. `edited` is the encoded value of a `LetterEdit`, and `isChosen` is a further condition. */
+export type LetterRunOptions = RedriveOptions & { edited?: Uint8Array | null; isChosen?: LetterTest }
 
 export function checkEditOptions(options: RedriveOptions & LetterEdit, codec: Codec): LetterRunOptions {
   const { value, bytes, ...others } = checkOptions(editOptions(), options)
@@ -184,10 +186,11 @@ export function errorPattern(error: string): string {
 }
 
 /** Returns a predicate for the filter's conditions other than partition and offsets. */
-export function letterMatcher(filter: DeadLetterFilter): (record: LogRecord<unknown>, letter: DeadLetter) => boolean {
-  const { error, pattern, topic, group } = filter
+export function letterMatcher(filter: DeadLetterFilter & Pick<LetterRunOptions, 'isChosen'>): LetterTest {
+  const { error, pattern, topic, group, isChosen } = filter
   const key = filter.key === undefined ? undefined : Buffer.from(filter.key)
   return (record, letter) =>
+    (isChosen === undefined || isChosen(record, letter)) &&
     (topic === undefined || letter.topic === topic) &&
     (group === undefined || letter.group === group) &&
     (key === undefined || (record.key !== null && key.equals(record.key))) &&

@@ -62,8 +62,12 @@ export const VARIANTS_MAX = 40_000
 export const JOBS_MAX = 2_000_000
 /** Leaves room for the jobs of callers that have yet to learn of the limit. Later jobs wait in the log until there is room in the index. */
 export const INDEXED_JOBS_MAX = 1.05 * JOBS_MAX
-/** The limit on `keepMax`. With it, finished jobs alone never fill the index. */
+/** The limit on `keepMax` and `keepFailedMax`, and on the failed jobs beyond which those with dead letters expire. So finished jobs alone never fill the index. */
 export const KEPT_JOBS_MAX = 500_000
+/** How many topics of its dead letters a queue remembers. */
+export const LETTER_TOPICS_MAX = 8
+/** Where workers without `deadLetters` write their letters while the queue `needsLetters`. */
+export const overflowTopicOf = (queue: string): string => `${queue}.dead`
 
 /** A worker's hooks, as bits. */
 export const ON_DONE = 1
@@ -81,11 +85,16 @@ export interface QueueSettings {
   keepMs: number
   keepFailedMs: number
   keepMax: number
-  /** Absent unless it was set. `keepMax` then applies. */
+  /** Absent unless it was set. */
   keepFailedMax?: number
   keepBytesMax: number
   isPaused: boolean
+  /** The topics to which its workers write dead letters, the latest last. Only the service sets it. */
+  letterTopics?: string[]
 }
+
+/** The settings that a request may change. */
+export type GivenSetting = Exclude<keyof QueueSettings, 'letterTopics'>
 
 /** Names one outcome of a job, for which a hook is to be called. */
 export type Notice = [job: number, finishedMs: number]
@@ -162,7 +171,7 @@ export const OUTCOME_OF_KIND = {
  * A `culprit` has blocked its thread beyond its time limit. With `crash`, its worker closes after an uncaught error.
  */
 export type Blame = 'culprit' | 'crash'
-/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. */
+/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. `letterTopic` has a failed job's dead letter. */
 export type Outcome = [
   job: number,
   sequence: number,
@@ -170,7 +179,8 @@ export type Outcome = [
   delayMs: number,
   note: JobNote,
   mark?: number,
-  blame?: Blame,
+  blame?: Blame | undefined,
+  letterTopic?: string,
 ]
 
 /** A worker's complete state. It waits until there is news. */
@@ -193,6 +203,8 @@ export interface TakeRequest {
   knowsBlocks?: boolean | undefined
   /** The hooks for which it takes notices. */
   hooks?: number | undefined
+  /** Its option `deadLetters`, which may also have the letters of workers that did not report them. */
+  letterTopic?: string | undefined
 }
 
 export interface ReportRequest {
@@ -241,6 +253,8 @@ export interface TakeReply {
   knowsBlocks?: boolean | undefined
   /** Set if it has jobs, and more still wait than all workers have slots. */
   isBehind?: true
+  /** Set if so many jobs have failed that the next ones need dead letters, even if the worker has no `deadLetters`. */
+  needsLetters?: true
   /** Finished jobs for the worker's hooks, which another worker has run, or has not confirmed. */
   notices?: SentJob[] | undefined
 }
@@ -361,11 +375,11 @@ export interface QueueCalls {
   retry: [{ id: string; job: number; timeMs: number; mayWait?: boolean | undefined }, boolean | 'again']
   /**
    * Retries the jobs beyond `after` that had failed at a status with this `seen` and `nowMs`, and looks at no more than `limit`. The answer's `after`
-   * is null at the end. It waits like `retry`.
+   * is null at the end. It waits like `retry`. A queue with `letterTopics` also names the retried `jobs`.
    */
   retryAll: [
     FailureFilter & { before: number; countedMs: number; limit: number; after: number | null },
-    { count: number; after: number | null } | 'again',
+    { count: number; after: number | null; jobs?: [job: number, mark: number][] } | 'again',
   ]
   /**
    * Makes these jobs due now, and answers how many were still delayed until their `timeMs`. So a repeat shortens no later delay.
@@ -502,7 +516,7 @@ export interface QueuePort {
   onWarning(message: string): void
   /** Lets simulations lower the thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
   readonly sooner?: ((amount: number) => number) | undefined
-  /** Lets simulations lower `INDEXED_JOBS_MAX`. */
+  /** Lets simulations lower `INDEXED_JOBS_MAX`, and with it the limit on failed jobs. */
   readonly jobsMax?: number | undefined
 }
 

@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
 import { retryablePage } from './failed-jobs.js'
-import { CANCELLED, DELAYED, DONE, FAILED, hashOfId, NUMBER, RUNNING, TIME_MS } from './job-table.js'
+import { CANCELLED, DELAYED, DONE, FAILED, hashOfId, ID_HASH, NUMBER, RUNNING, TIME_MS } from './job-table.js'
 import type { QueueStore } from './queue-store.js'
 import type { QueueViews } from './queue-views.js'
 import { noRoomError } from './queue-warnings.js'
@@ -89,7 +89,9 @@ export class JobCalls {
       if (!this.#store.room.spend(jobs.reduce((sum, job) => sum + savedBytesOf(state.table, job), 0)))
         throw noRoomError(this.#topic)
       for (const slot of slots) state.retry(slot, nowMs)
-      return () => ({ count: slots.length, after })
+      if (state.settings.letterTopics === undefined) return () => ({ count: slots.length, after })
+      const marked = slots.map((slot, index) => [jobs[index], state.table.int(slot, ID_HASH)])
+      return () => ({ count: slots.length, after, jobs: marked })
     } catch (error) {
       return this.#reject(call, error)
     }

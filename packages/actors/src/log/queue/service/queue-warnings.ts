@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
-import { fullQueueRemedy, JOBS_MAX } from '../protocol/messages.js'
+import { fullQueueRemedy, JOBS_MAX, overflowTopicOf } from '../protocol/messages.js'
+import { FAILED } from './job-table.js'
 import type { QueueState } from './queue-state.js'
 import type { QueueStore } from './queue-store.js'
 
@@ -14,12 +15,12 @@ export const noRoomError = (topic: string): WalrusError =>
     `the disk is full, and queue ${topic} has used up its reserve; free some space, then try again`,
   )
 
-/** Warns when a queue runs out of room in its index or on its disk, and when it first drops a failed job early. */
+/** Warns when a queue runs out of room in its index or on its disk, and when it can keep no more failed jobs. */
 export class QueueWarnings {
   readonly #topic: string
   readonly #warn: (message: string) => void
   #warnedFill = 0
-  #hasWarnedOfDrop = false
+  #hasWarnedOfLetters = false
   #hasWarnedOfNotice = false
   /** By message. */
   readonly #warnedMs = new Map<string, number>()
@@ -32,7 +33,7 @@ export class QueueWarnings {
   /** Call after each turn. */
   check(store: QueueStore, nowMs: number): void {
     this.#checkIndex(store)
-    this.#checkDrops(store.state)
+    this.#checkFailed(store.state)
     if (store.room.isShort) this.#onDiskFull(store, nowMs)
   }
 
@@ -47,12 +48,11 @@ export class QueueWarnings {
     )
   }
 
-  #checkDrops({ droppedBy, hasDroppedNotice, settings }: QueueState): void {
-    if (droppedBy !== undefined && !this.#hasWarnedOfDrop) {
-      this.#hasWarnedOfDrop = true
-      const remedy = droppedBy === 'keepMax' ? 'set keepFailedMax' : 'raise it'
+  #checkFailed({ needsLetters, counts, hasDroppedNotice }: QueueState): void {
+    if (needsLetters && !this.#hasWarnedOfLetters) {
+      this.#hasWarnedOfLetters = true
       this.#warn(
-        `queue ${this.#topic} has dropped a failed job early, because ${droppedBy} is ${settings[droppedBy]}; to keep more of them, ${remedy}. Further drops are not reported`,
+        `queue ${this.#topic} has ${counts[FAILED]} failed jobs, so further ones move to dead letters, in their worker's deadLetters or else in ${overflowTopicOf(this.#topic)}; retry the failed jobs, or remove them with 'walrus queue clear ${this.#topic} failed'`,
       )
     }
     if (hasDroppedNotice && !this.#hasWarnedOfNotice) {
