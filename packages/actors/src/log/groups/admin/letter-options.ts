@@ -107,6 +107,8 @@ export interface DeadLetterError {
 export interface RedriveReport {
   /** The number of dead letters appended to their original topics. */
   redriven: number
+  /** Letters of compacted topics that stay pending, because they are no longer their key's newest record. Omitted if there are none. */
+  superseded?: number
   /** Records skipped because they are not dead letters. */
   skipped: number
 }

@@ -34,6 +34,7 @@ type LetterTopic = AdministeredTopic & { access: { groups: GroupClient } }
 export class LetterRun {
   done = 0
   skipped = 0
+  superseded = 0
   readonly #topic: LetterTopic
   readonly #options: LetterRunOptions
   /** Undefined when discarding. */
