@@ -18,7 +18,7 @@ afterAll(() => restore())
 
 function postponed(): OnePartition {
   const log = new OnePartition()
-  log.threads.request('setHistory', 0, HISTORY, false)
+  log.threads.request('setHistory', 0, HISTORY)
   // As the host does, for a restarted writer.
   const producers = { since: 0, epochs: new Map([[PRODUCER_ID, { epoch: 1 }]]) }
   Object.assign(log.threads.assignments.get(0)!, { unsavedHistory: HISTORY, producers })
@@ -90,23 +90,19 @@ describe('a postponed history', () => {
     expectNoSegmentBeforeEpoch(log.disk)
   })
 
-  it.each<[string, (log: OnePartition) => unknown]>([
-    ['the next record', (log) => append(log, 1)],
-    ['the close', (log) => log.threads.request('close', 0)],
-  ])('lets a record pass on a full disk, and is saved with %s', (_, next) => {
+  it('refuses a record on a full disk, and is saved with its repeat', () => {
     const log = postponed()
     log.disk.coming.set('disk full', 0)
-    expect(append(log).outcome).toBe(0)
+    expect(append(log).outcome).toBeLessThan(0)
     expect(epochOf(log.disk)).toBe(0)
-    next(log)
+    expect(append(log).outcome).toBe(0)
     expectNoSegmentBeforeEpoch(log.disk)
   })
 
-  it('is replaced by one that is due, also if saving that fails', () => {
+  it.each([{ ...HISTORY, epochId: 8 }, undefined])('can be replaced or withdrawn', (history) => {
     const log = postponed()
-    log.disk.coming.set('disk full', 0)
-    expect(() => log.threads.request('setHistory', 0, { ...HISTORY, purged: [0] }, true)).toThrow('no room')
+    log.threads.request('setHistory', 0, history)
     append(log)
-    expect(loadHistory(log.disk, path.dirname(DIRECTORY))).toEqual({ ...HISTORY, purged: [0] })
+    expect(epochOf(log.disk)).toBe(history?.epochId ?? 0)
   })
 })

@@ -6,7 +6,7 @@ import { maxOf } from '../arrays.js'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
 import { isErrorOf } from '../realms.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { publishFile, readWholeFile } from '../storage/publish-file.js'
+import { readWholeFile, replaceFile, TEMPORARY_SUFFIX } from '../storage/publish-file.js'
 import {
   type History,
   isDivergence,
@@ -59,9 +59,12 @@ export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
   return { ...UNRECORDED, loss: 'damage' }
 }
 
-export function saveHistory(fs: FileSystem, directory: string, history: TopicHistory): void {
+/** A partition's writer passes its `partition`, because the writers of the others may be saving the history too. */
+export function saveHistory(fs: FileSystem, directory: string, history: TopicHistory, partition?: number): void {
   const check = crc32(JSON.stringify(history))
-  publishFile(fs, directory, HISTORY_FILE, Buffer.from(`${JSON.stringify({ ...history, check })}\n`))
+  const suffix = partition === undefined ? TEMPORARY_SUFFIX : `.${partition}${TEMPORARY_SUFFIX}`
+  replaceFile(fs, directory, HISTORY_FILE, Buffer.from(`${JSON.stringify({ ...history, check })}\n`), suffix)
+  fs.syncDirectory(directory)
 }
 
 /** Makes the next open of the topic in `directory` record a divergence. */

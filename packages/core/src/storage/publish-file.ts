@@ -11,10 +11,16 @@ export function publishFile(fs: FileSystem, directory: string, name: string, byt
   fs.syncDirectory(directory)
 }
 
-/** Like `publishFile`, but the caller must sync the directory. */
-export function replaceFile(fs: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
+/** Like `publishFile`, but the caller must sync the directory. Threads that may replace the file at once each need their own `suffix`. */
+export function replaceFile(
+  fs: FileSystem,
+  directory: string,
+  name: string,
+  bytes: Uint8Array,
+  suffix: string = TEMPORARY_SUFFIX,
+): void {
   const file = path.join(directory, name)
-  const temporary = file + TEMPORARY_SUFFIX
+  const temporary = file + suffix
   if (fs.exists(temporary)) fs.remove(temporary)
   const handle = fs.open(temporary, 'create')
   try {
