@@ -74,7 +74,8 @@ export class DeletedTopics {
   #configOf(topic: string): TopicConfig | undefined {
     const { machine, directory } = this.#options
     try {
-      return new TopicStore(machine.fs, directory).get(topic)
+      const store = new TopicStore(machine.fs, directory)
+      return store.has(topic) ? store.get(topic) : undefined
     } catch (error) {
       // On a case-insensitive file system, the folder may belong to another topic.
       if (['UNKNOWN_TOPIC', 'INVALID_ARGUMENT'].includes(systemErrorCode(error))) return undefined

@@ -84,6 +84,7 @@ export function requireWholeBackup(fs: FileSystem, directory: string, topic?: st
   }
   if (isIncomplete(fs, directory))
     throw refused('is not one consistent cut: its backup was interrupted, or created with --partial')
+  if (topic === undefined) new TopicStore(fs, directory).requireAllSettings()
   // A backup has a folder for every partition, but a live log creates them on first use. Only a live log has watermarks.
   const isLog = fs.exists(path.join(directory, WATERMARKS_FILE)) && !isNodeFolder(fs, directory)
   const missing = isLog ? [] : missingPartitions(fs, directory, topic)

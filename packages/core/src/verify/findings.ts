@@ -65,7 +65,7 @@ export const ADVICE: Record<FindingKind, string> = {
   compaction: "remove the file, or '--repair skip' removes it: compaction then rescans all segments",
   wal: "'--repair skip' replays what the write-ahead log has, and accepts the loss of any part of it that is missing or damaged",
   settings:
-    "restore the file from a backup; or '--repair skip' repairs one bad byte, or else accepts the settings as they are if they are valid",
+    "restore the file from a backup; or '--repair skip' repairs one bad byte, accepts edited settings if they are valid, and rebuilds lost ones",
   object: 'restore the object from a backup or an earlier version in the bucket, or trim the topic past the segment',
   misplaced: 'move it out of the directory',
   version: 'use the version that wrote it',

@@ -10,7 +10,7 @@ import { loadRegistry, REGISTRY_FILE } from '../log/producers/producer-registry.
 import { unsettle } from '../log/settled-partition.js'
 import { requireKnownPartitions } from '../log/topics/known-partitions.js'
 import { isName } from '../log/topics/names.js'
-import { checkSettings, SETTINGS_BYTES_MAX } from '../log/topics/topic-file.js'
+import { checkSettings, repairSettings, SETTINGS_BYTES_MAX } from '../log/topics/topic-file.js'
 import { CONFIG_FILE, TopicStore } from '../log/topics/topic-store.js'
 import { viewTopic } from '../log/topics/view-topic.js'
 import { WalCheck } from '../log/wal/wal-check.js'
@@ -21,6 +21,7 @@ import type { FileSystem } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
 import { checkFileSystem, checkPath, copyFields } from './check-arguments.js'
 import { ADVICE, type Finding, type FindingKind } from './findings.js'
+import { isJson, type LostSettings, rebuildSettings } from './rebuild-settings.js'
 import { REPAIR_MODES, type RepairMode, repairPartition } from './repair-partition.js'
 import { type PartitionPlace, type PartitionReport, verifyPartition } from './verify-partition.js'
 
@@ -124,7 +125,7 @@ function verifyTopic(
   }
   if (repair === undefined) return report
   if (settings.some(({ kind }) => kind === 'settings'))
-    pushAll(report.kept, acceptSettings(fs, directory, topic, nowMs))
+    pushAll(report.kept, repairTopicFile({ fs, directory, topic, places, watermarks, nowMs }))
   pushAll(report.remaining, checkTopic(fs, directory, topic))
   for (const [at, place] of places.entries()) {
     const partition = report.partitions[at]
@@ -220,18 +221,22 @@ function partitionsOf(fs: FileSystem, directory: string, topic: string): Partiti
   })
 }
 
-function acceptSettings(fs: FileSystem, directory: string, topic: string, nowMs: number): string[] {
+/** Returns the path of the original file, if there was one and it has been replaced. */
+function repairTopicFile(lost: LostSettings): string[] {
+  const { fs, directory, topic, nowMs } = lost
   const file = path.join(directory, topic, CONFIG_FILE)
-  if (!fs.exists(file)) return []
-  const kept = `${file}.damaged-${nowMs}`
-  copyFile(fs, file, kept)
+  const bytes = fs.exists(file) ? readWholeFile(fs, file, SETTINGS_BYTES_MAX) : undefined
+  const kept = bytes === undefined ? [] : [`${file}.damaged-${nowMs}`]
+  for (const copy of kept) copyFile(fs, file, copy)
   try {
-    new TopicStore(fs, directory).accept(topic)
+    if (bytes !== undefined && (isJson(bytes) || repairSettings(bytes) !== undefined))
+      new TopicStore(fs, directory).accept(topic)
+    else rebuildSettings(lost)
+    return kept
   } catch (error) {
-    // The settings are invalid, and can only be restored from a backup.
+    // Settings that are legible but invalid can be corrected by hand, which loses less than rebuilding them.
     if (!isWalrusError(error)) throw error
-    fs.remove(kept)
+    for (const copy of kept) fs.remove(copy)
     return []
   }
-  return [kept]
 }

@@ -143,8 +143,10 @@ describe('verify', () => {
     refusal('SEGMENT_CORRUPT', () => new TopicStore(nodeFs, directory).get('t'))
     expect(verify(directory, 'skip')).toMatchObject({ kept: [`${file}.damaged-77`], remaining: [] })
     expect(new TopicStore(nodeFs, directory).get('t').segmentBytes).toBe(4096)
-    fs.writeFileSync(file, '{')
+    fs.writeFileSync(file, JSON.stringify({ ...settings, partitions: 0 }))
     expect(verify(directory, 'skip', 78)).toMatchObject({ kept: [], remaining: [{ kind: 'settings' }] })
+    fs.writeFileSync(file, '{')
+    expect(verify(directory, 'skip', 79)).toMatchObject({ kept: [`${file}.damaged-79`], remaining: [] })
   })
 
   it('detects missing and misplaced segments, and does not repair misplaced ones', () => {

@@ -102,7 +102,11 @@ export class MirroredTopic {
 
   #loadConfig(): TopicConfig | undefined {
     const { fs, directory } = this.#log
-    return fs.exists(path.join(this.#directory, CONFIG_FILE)) ? new TopicStore(fs, directory).get(this.name) : undefined
+    const topics = new TopicStore(fs, directory)
+    if (topics.has(this.name)) return topics.get(this.name)
+    // A lost settings file must not delete the topic from the bucket.
+    topics.requireSettings(this.name)
+    return undefined
   }
 
   #isKnown(config: TopicConfig | undefined): boolean {
