@@ -166,8 +166,7 @@ function moveTopicIn(disk: BackupDisk, target: string, { config, partitions, his
   const { fs } = disk
   const store = new TopicStore(fs, target)
   const folder = path.join(target, config.name)
-  if (fs.exists(path.join(folder, 'topic.json')) && !hasTopic(fs, target, config))
-    store.delete(config.name, disk.dateMs())
+  if (store.has(config.name) && !hasTopic(fs, target, config)) store.moveAside(config.name)
   writeTopicConfig(fs, target, config)
   const { purged: before } = loadHistory(fs, folder)
   const purged = partitions.map((planned, at) => (planned.stage === null ? before?.[at] : planned.purged) ?? 0)

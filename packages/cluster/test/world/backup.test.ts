@@ -271,6 +271,9 @@ test("a backup handles deleted and recreated topics, and refuses to overwrite an
   expect(await world.settled('the backup ends', backUp(world, disk, { cluster }))).toMatchObject({ topics: 1 })
   expect(new TopicStore(disk, TARGET).list()).toMatchObject([{ name: 'again' }])
   expect(contentOf(disk, 'again').values).toEqual([2])
+  const [replaced] = disk.list(TARGET).filter((name) => name.startsWith('.replaced-again.'))
+  disk.rename(`${TARGET}/${replaced}`, `${TARGET}/earlier`)
+  expect(contentOf(disk, 'earlier').values).toEqual([1])
 
   const other = await started(2, 1)
   await expect(other.settled('the backup ends', backUp(other, disk))).rejects.toThrow('another cluster')

@@ -10,7 +10,7 @@ import { CURSOR_TOPIC } from '../log/topics/cursor-topic.js'
 import { requireKnownPartitions } from '../log/topics/known-partitions.js'
 import { STORE_NOTE } from '../log/topics/store-note.js'
 import { checkSettings, encodeSettings } from '../log/topics/topic-file.js'
-import { CONFIG_FILE, removeTopic, TopicStore } from '../log/topics/topic-store.js'
+import { CONFIG_FILE, TopicStore } from '../log/topics/topic-store.js'
 import type { TopicView } from '../log/topics/view-topic.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile, removeIfExists } from '../storage/publish-file.js'
@@ -87,7 +87,10 @@ const ROUNDS_MAX = 32
  */
 export function* backupLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
   const { fs, directory, target, isPartial } = options
-  if (!isPartial) requireKnownPartitions(fs, directory)
+  if (!isPartial) {
+    requireKnownPartitions(fs, directory)
+    new TopicStore(fs, directory).requireAllSettings()
+  }
   requireOwnCopy(options)
   finishStagedBackup(fs, target)
   if (isIncomplete(fs, target) || new TopicStore(fs, target).list().length === 0) {
@@ -108,11 +111,18 @@ function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupRepor
   const progress: BackupProgress = { bytes: 0, bytesTotal: 0 }
   const tally: BackupTally = { copied: 0, kept: 0, bytes: 0 }
   let kept: number | undefined
+  const overtaken = new Set<string>()
   for (let round = 0; round < ROUNDS_MAX; round++) {
     let cut: Cut | undefined
     try {
-      cut = cutLog({ fs, directory, filesMax, copyOf: (...segment) => copyOfSegment(options, ...segment) })
-      const isComplete = yield* copyCut(options, cut, progress, tally)
+      cut = cutLog({
+        fs,
+        directory,
+        filesMax,
+        copyOf: (...segment) => copyOfSegment(options, ...segment),
+        isTrimmedOften: ({ name, bufferBytes }) => Boolean(bufferBytes) || overtaken.has(name),
+      })
+      const isComplete = yield* copyCut(options, cut, progress, tally, overtaken)
       // Keep the first round's count, because later rounds also count the segments that earlier rounds copied.
       kept ??= tally.kept
       if (!isComplete) continue
@@ -147,12 +157,13 @@ function copyOfSegment(
   return hasSealed(fs, own, copy, base) ? copy : undefined
 }
 
-/** Returns whether the entire cut was copied. */
+/** Returns whether the entire cut was copied. Adds the topics that lost a part of it meanwhile to `overtaken`. */
 function* copyCut(
   options: BackupOptions,
   { topics }: Cut,
   progress: BackupProgress,
   tally: BackupTally,
+  overtaken: Set<string>,
 ): Generator<BackupProgress, boolean, undefined> {
   const { fs, target } = options
   const plans = planTopics(options, topics)
@@ -171,7 +182,7 @@ function* copyCut(
   let isComplete = true
   // Cursors are copied last, so that an interruption cannot leave a cursor past the end of its partition.
   for (const plan of plans.sort((left, right) => rankOf(left) - rankOf(right))) {
-    const replaced = prepareTopic(options, plan)
+    prepareTopic(options, plan)
     publishTopic(options, plan, true)
     for (const view of plan.view.partitions) {
       const copying = copyPartition(options, plan.view.config.name, view, tally)
@@ -185,9 +196,9 @@ function* copyCut(
         copying.return(false)
       }
       isComplete &&= step.value
+      if (!step.value) overtaken.add(plan.view.config.name)
     }
     publishTopic(options, plan, false)
-    if (replaced !== undefined) removeTopic(fs, replaced)
   }
   return isComplete
 }
@@ -315,21 +326,16 @@ function withoutStore(bytes: Uint8Array): Uint8Array {
 const isOtherFile = (file: string): boolean =>
   /^[a-z]+\.json$/.test(file) && file !== CONFIG_FILE && file !== REGISTRY_FILE
 
-/** If the topic was deleted and recreated, moves its old backup aside. Returns that path, for the caller to remove. */
-function prepareTopic({ fs, target, nowMs }: BackupOptions, { view }: Planned): string | undefined {
-  const { name, createdMs } = view.config
-  const folderPath = path.join(target, name)
-  let replaced: string | undefined
-  if (fs.exists(path.join(folderPath, CONFIG_FILE))) {
-    const known = new TopicStore(fs, target).get(name)
-    if (known.createdMs !== createdMs) {
-      replaced = path.join(target, `.deleted-${name}.${nowMs}`)
-      fs.rename(folderPath, replaced)
-      fs.syncDirectory(target)
-    }
+/** If the topic was deleted and recreated, moves its old backup aside. */
+function prepareTopic(options: BackupOptions, { view }: Planned): void {
+  const { fs, target } = options
+  const folderPath = path.join(target, view.config.name)
+  const topics = new TopicStore(fs, target)
+  if (topics.has(view.config.name) && !isSameTopic(options, view)) {
+    if (fs instanceof StagedBackup) fs.moveTopicAside(folderPath)
+    else topics.moveAside(view.config.name)
   }
   fs.makeDirectory(folderPath)
-  return replaced
 }
 
 /**

@@ -25,6 +25,8 @@ import { type FileBudget, PinnedPartition } from './pinned-partition.js'
 //    all values were current at the same moment between the two reads.
 // 3. Read the producer registries, which then include every producer that has records in the cut.
 // 4. Start over if a topic or a writer appeared or disappeared in the meantime.
+//
+// A trim of a partition's last records empties their file even if it is held open. Where that is frequent, the cut reads those files at once.
 
 export interface CutOptions {
   fs: FileSystem
@@ -34,6 +36,8 @@ export interface CutOptions {
   copyOf?: (topic: string, partition: number, base: number) => string | undefined
   /** The maximum number of files to hold open. */
   filesMax?: number
+  /** Selects the topics whose newest segments are kept in memory. Default: none. */
+  isTrimmedOften?: (config: TopicConfig) => boolean
 }
 
 export interface CutPartition extends PartitionView {
@@ -59,6 +63,8 @@ export const pinnedFilesMax = (): number => Math.min(Math.floor(BoundedFileSyste
 /** The limit on reads of the watermarks. A read takes microseconds, so two reads agree much sooner, even under continuous commits. */
 const READS_MAX = 100_000
 const ATTEMPTS_MAX = 1000
+/** The limit on the segments that a cut keeps in memory. A partition that is emptied often has little in them. */
+const LOADED_BYTES_MAX = 128 * 1024 * 1024
 
 /** Takes a cut of the log without changing anything or blocking a writer. Throws `SEGMENT_CORRUPT`. */
 export function cutLog(options: CutOptions): Cut {
@@ -92,7 +98,7 @@ export function isGone(error: unknown): boolean {
 
 function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | undefined {
   const { fs, directory, copyOf, filesMax = pinnedFilesMax() } = options
-  const budget: FileBudget = { left: filesMax }
+  const budget: FileBudget = { left: filesMax, bytesLeft: LOADED_BYTES_MAX }
   const names = topicNames(fs, directory)
   const topics = names.map((name): CutTopic => {
     const { config, partitions } = viewTopic(fs, directory, name, false, true)
@@ -107,6 +113,8 @@ function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | un
   const watermarks = publishedWatermarks(lockHolder(directory), steadyWatermarks(fs, directory))
   for (const { config, partitions } of topics)
     if (!partitions.every((partition) => maybeEnd(watermarks, config, partition))) return undefined
+  for (const { config, partitions } of topics)
+    if (options.isTrimmedOften?.(config)) for (const { pinned, readable } of partitions) pinned.loadNewest(readable)
   const store = new TopicStore(fs, directory)
   for (const topic of topics) {
     topic.registry = loadRegistry(fs, path.join(directory, topic.config.name))

@@ -1,14 +1,16 @@
 import path from 'node:path'
 import { systemErrorCode } from '../errors.js'
+import type { OpenPlace } from '../log/retention/trim.js'
 import { STATE_FILE } from '../log/state-file.js'
 import { loadSegmentHeader } from '../segment/seal.js'
-import { parseBaseOffset, SEGMENT_FILE, segmentBases, segmentFileName } from '../segment/segment-name.js'
+import { indexFileName, parseBaseOffset, SEGMENT_FILE, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
 
-/** How many more files the partitions of one cut may hold open. */
+/** How many more files the partitions of one cut may hold open, and how many more bytes they may keep in memory. */
 export interface FileBudget {
   left: number
+  bytesLeft: number
 }
 
 /** Returns the folder of the caller's existing copy of a sealed segment, or undefined if there is none. */
@@ -79,6 +81,29 @@ export class PinnedPartition {
     if (last !== undefined && generationIn(this.#fs) !== generationIn(this.fs)) return false
     for (const base of added) this.#hold(segmentFileName(base))
     return added.every((base) => loadSegmentHeader(this.fs, this.#directory, base)?.generation === undefined)
+  }
+
+  /**
+   * Call after `pinNewSegments`. Reads the cut's last two segments into memory, as far as the budget allows. A trim empties only those: see
+   * `removeTrimmedRest`. Throws `ENOENT` if it has already done so.
+   */
+  loadNewest(end: OpenPlace): void {
+    const bases = segmentBases([...this.#files.keys()]).filter((base) => base < end.offset)
+    for (const base of bases.slice(-2)) {
+      const name = segmentFileName(base)
+      const held = this.#files.get(name)!
+      if (typeof held === 'string' || held.stub !== undefined) continue
+      const file = this.#open(name)
+      // The open segment may be followed by preallocated space.
+      const isOpen = base === end.baseOffset && !this.#files.has(indexFileName(base))
+      const length = isOpen ? end.position : file.size()
+      if (length > this.#budget.bytesLeft) continue
+      const bytes = new Uint8Array(length)
+      const loaded = bytes.subarray(0, file.read(bytes, 0, length, 0))
+      this.#budget.bytesLeft -= length
+      this.#files.set(name, fileOf(loaded))
+      held.close()
+    }
   }
 
   #hold(name: string): void {

@@ -13,6 +13,7 @@ import { systemErrorCode } from '../errors.js'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
 import { isName } from '../log/topics/names.js'
 import { CONFIG_FILE } from '../log/topics/topic-file.js'
+import { TopicStore } from '../log/topics/topic-store.js'
 import { copyFile } from '../storage/copy-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import {
@@ -127,7 +128,7 @@ export class StagedBackup implements FileSystem {
     if (this.#fs.exists(staged)) this.#fs.syncDirectory(staged)
   }
 
-  /** Does not move the previous backup's files along with a directory. That is safe because a directory is renamed only to be removed. */
+  /** Does not move the previous backup's files along with a directory. */
   rename(from: string, to: string): void {
     const fs = this.#fs
     const [stagedFrom, stagedTo] = [this.#staged(from)!, this.#staged(to)!]
@@ -150,6 +151,11 @@ export class StagedBackup implements FileSystem {
     const staged = this.#staged(directory)!
     this.#hide(directory, staged)
     this.#fs.removeTree(staged)
+  }
+
+  /** Step 4 never removes a topic's folder, but moves it aside. */
+  moveTopicAside(folder: string): void {
+    this.removeTree(folder)
   }
 
   /** Runs steps 2 to 4. */
@@ -228,7 +234,11 @@ function applyChanges(fs: FileSystem, staged: string, directory: string): void {
   // A power failure may bring back a directory that the run had removed from the stage.
   if (!fs.exists(directory)) return
   const gone = suffixesOf(fs, staged, GONE_PREFIX)
-  for (const name of gone) fs.removeTree(path.join(directory, name))
+  const topics = new TopicStore(fs, directory)
+  for (const name of gone) {
+    if (topics.has(name)) topics.moveAside(name)
+    else fs.removeTree(path.join(directory, name))
+  }
   if (gone.length > 0) fs.syncDirectory(directory)
   for (const name of gone) fs.remove(path.join(staged, GONE_PREFIX + name))
   // Sync the removals, because a marker that reappeared after a power failure would remove the new file of the same name.

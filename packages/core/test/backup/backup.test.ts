@@ -7,6 +7,7 @@ import { liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import { ensureLogId, LOG_ID_FILE } from '#core/log/log-id.js'
 import { loadRegistry } from '#core/log/producers/producer-registry.js'
+import { removeTrimmedRest } from '#core/log/retention/trimmed-rest.js'
 import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { viewTopic } from '#core/log/topics/view-topic.js'
@@ -311,18 +312,51 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(['a', 'b', 'c'])
   })
 
-  test('of a topic that was deleted and recreated contains only the new topic', () => {
+  test.each(['complete', 'incomplete'])('that is %s moves a topic aside whose name is reused', (kind) => {
     const { directory, target, partition, copy } = setUp()
     fill(partition, ['old', 'older'])
     backup(directory, target)
+    if (kind === 'incomplete') fs.writeFileSync(path.join(target, '.incomplete'), '')
     const store = new TopicStore(disk, directory)
     store.delete('t', 2)
     store.open('t', {}, { durability: 'os' }, 3)
     fill(partition, ['new'])
     backup(directory, target)
+    backup(directory, target)
     expect(reopenedValues(copy, SMALL)).toEqual(['new'])
-    expect(fs.readdirSync(target).sort()).toEqual([LOG_ID_FILE, 't'])
+    expect(fs.readdirSync(target).sort()).toEqual(['.replaced-t.1', LOG_ID_FILE, 't'])
+    fs.renameSync(path.join(target, '.replaced-t.1'), path.join(target, 'earlier'))
+    expect(new TopicStore(disk, target).get('earlier').createdMs).toBe(1)
+    expect(reopenedValues(path.join(target, 'earlier', '0'), SMALL)).toEqual(['old', 'older'])
   })
+
+  test.each([{ bufferBytes: 4 * 1024 * 1024 }, {}])(
+    'finishes while trims keep emptying a topic with %o',
+    (settings) => {
+      const { directory, target } = setUp('a')
+      const store = new TopicStore(disk, directory)
+      store.open('t', settings, { durability: 'os' }, 1)
+      const [other, partition] = ['a', 't'].map((name) => store.partitionDirectory(name, 0))
+      let offset = 0
+      /** Replaces the partition's only record, as a buffer does that is read at once. */
+      const replaceRecord = (): void => {
+        if (offset > 0) {
+          writeState(disk, partition, { offsetFirst: offset })
+          const end = { baseOffset: offset, position: 0, offset }
+          expect(removeTrimmedRest(disk, partition, end, undefined, 0)).toBe(offset)
+        }
+        fill(partition, [String(offset++)])
+        // Each round then has something to copy before it reaches the trimmed topic.
+        fill(other, ['more'])
+      }
+      replaceRecord()
+      for (const _ of backupLog({ fs: disk, directory, target, verify: true, nowMs: 1 })) replaceRecord()
+      expect(findings(target)).toEqual([])
+      const { readable } = viewTopic(disk, target, 't', false).partitions[0]
+      expect(readable.offset - readable.offsetFirst).toBe(1)
+      expect(reopenedValues(path.join(target, 'a', '0'), SMALL)).toHaveLength(readable.offset)
+    },
+  )
 
   test('never overwrites the backup of another log, even one that was in the same directory', () => {
     for (const id of [undefined, '2'.repeat(32)]) {
@@ -442,7 +476,7 @@ describe('a backup', () => {
     expect(fs.readdirSync(target)).toContain('.next')
     expect(reopenedValues(path.join(target, 't', '0'), SMALL)).toEqual(['old'])
     backup(directory, target)
-    expect(fs.readdirSync(target).sort()).toEqual([LOG_ID_FILE, 't'])
+    expect(fs.readdirSync(target).sort()).toEqual(['.replaced-t.1', LOG_ID_FILE, 't'])
   })
 
   test('refuses to copy a corrupt segment', () => {
