@@ -28,6 +28,9 @@ export const CLUSTER_BATCH_BYTES_MAX = 79 * 1024 * 1024
 /** The maximum combined size of a record's value, key and headers. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
+/** The most levels of objects and arrays in a value, in headers or in a message. Recursive code overflows the stack at a few thousand. */
+export const NESTING_MAX = 500
+
 /** Offsets are JavaScript numbers, so they must be safe integers. */
 export const OFFSET_MAX = Number.MAX_SAFE_INTEGER
 

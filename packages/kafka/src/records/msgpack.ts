@@ -1,7 +1,7 @@
 // In-place msgpack helpers for transcoding: the heads (type and length) of maps, strings and binary data, and validation of values.
 
 import { unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
-import { DEPTH_MAX } from './text-checks.js'
+import { NESTING_MAX } from '@walrus-log/core'
 
 export const NIL = 0xc0
 export const HEAD_BYTES_MAX = 5
@@ -94,7 +94,7 @@ const PREFIX_EXTENSIONS = new Set([0x4d, 0x65, 0x73, 0x78])
 
 let hasExtensions = false
 
-/** Whether the bytes are exactly one value that native readers can decode, nested at most `DEPTH_MAX` deep. */
+/** Whether the bytes are exactly one value that native readers can decode, nested at most `NESTING_MAX` deep. */
 export function isMsgpack(bytes: Uint8Array, from: number, end: number): boolean {
   hasExtensions = false
   if (skipValue(bytes, from, end, 0) !== end) return false
@@ -110,7 +110,7 @@ export function isMsgpack(bytes: Uint8Array, from: number, end: number): boolean
 
 /** Returns the position after the value, or a position past `end` if the value is invalid. */
 function skipValue(bytes: Uint8Array, from: number, end: number, depth: number): number {
-  if (from >= end || depth > DEPTH_MAX) return end + 1
+  if (from >= end || depth > NESTING_MAX) return end + 1
   let at = readHead(bytes, from)
   const { kind, length } = head
   if (kind === ARRAY || kind === MAP) {

@@ -1,5 +1,7 @@
 // Checks UTF-8 and JSON in place. `isUtf8` and `JSON.parse` would cost a view or a string, and a call into C++, for each record.
 
+import { NESTING_MAX } from '@walrus-log/core'
+
 export function isUtf8(bytes: Uint8Array, from: number, end: number): boolean {
   let at = from
   while (at < end && at >= 0) at = bytes[at] < 0x80 ? at + 1 : skipMultibyte(bytes, at)
@@ -36,12 +38,10 @@ const SPACES = byteSet(' \t\r\n')
 const ESCAPES = byteSet('"\\/bfnrt')
 const HEX_DIGITS = byteSet('0123456789abcdefABCDEF')
 
-/** `JSON.parse` accepts any depth, but `JSON.stringify` and other recursive code overflow the stack at a few thousand levels. */
-export const DEPTH_MAX = 1000
 /** The closing bracket of each open array and object. */
-const closers = new Uint8Array(DEPTH_MAX)
+const closers = new Uint8Array(NESTING_MAX)
 
-/** Whether the bytes are UTF-8 that `JSON.parse` accepts, nested at most `DEPTH_MAX` deep. */
+/** Whether the bytes are UTF-8 that `JSON.parse` accepts, nested at most `NESTING_MAX` deep. */
 export function isJson(bytes: Uint8Array, from: number, end: number): boolean {
   let depth = 0
   let at = from
@@ -52,7 +52,7 @@ export function isJson(bytes: Uint8Array, from: number, end: number): boolean {
     if (at >= end) return false
     const first = bytes[at]
     if (first === OPEN_OBJECT || first === OPEN_ARRAY) {
-      if (depth === DEPTH_MAX) return false
+      if (depth === NESTING_MAX) return false
       closers[depth++] = first === OPEN_OBJECT ? CLOSE_OBJECT : CLOSE_ARRAY
       at = skipSpaces(bytes, at + 1, end)
       if (bytes[at] !== closers[depth - 1]) continue

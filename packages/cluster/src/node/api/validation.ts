@@ -1,5 +1,6 @@
 // The checks that a node makes before it stores anything, because clients in other languages lack the library's checks.
 
+import { isJsonTooDeep } from '@walrus-log/actors/internal/log/record-parts.js'
 import {
   BATCH_HEADER_BYTES,
   batchLength,
@@ -11,6 +12,7 @@ import {
   hasJournalName,
   isDeepEqual,
   mayBeJournal,
+  NESTING_MAX,
   ownedTopicError,
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
@@ -71,14 +73,26 @@ export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): 
   if (codec !== 'json' && codec !== 'msgpack') return
   if (codec === 'msgpack') requireAppendable(catalog, topic, 'a PUT')
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
+  let isTooDeep: boolean
   try {
-    if (codec === 'json') JSON.parse(bytes.toString())
-    else packr.unpack(bytes)
+    isTooDeep = codec === 'json' ? isJsonTooDeep(bytes) : isDeeperThan(packr.unpack(bytes), NESTING_MAX)
+    if (codec === 'json' && !isTooDeep) JSON.parse(bytes.toString())
   } catch (cause) {
     const remedy = codec === 'json' ? 'send JSON, such as "text" in quotes' : 'append it with a producer'
     const message = `topic ${topic} has codec '${codec}', and the payload cannot be decoded with it; ${remedy}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value', cause })
   }
+  if (!isTooDeep) return
+  const message = `the payload is nested more than ${NESTING_MAX} levels deep; flatten it`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value' })
+}
+
+function isDeeperThan(value: unknown, levels: number): boolean {
+  if (!Array.isArray(value) && !(value instanceof Map) && !(value instanceof Set)) return false
+  if (levels === 0) return true
+  for (const member of value instanceof Map ? [...value].flat() : value)
+    if (isDeeperThan(member, levels - 1)) return true
+  return false
 }
 
 export function requireAppendable(catalog: Catalog, topic: string, what: string): void {
