@@ -18,6 +18,8 @@ const BARE = '1 MiB pread'
 const SAME_THREAD = 'walrus, worker, checked there'
 const AHEAD_MAIN = 'walrus, main thread, read ahead'
 const AHEAD_WORKER = 'walrus, worker, read ahead'
+const VALID_SAME_THREAD = `${SAME_THREAD}, valid bytes`
+const VALID_AHEAD_MAIN = `${AHEAD_MAIN}, valid bytes`
 
 async function runRead(settings: Settings): Promise<Figure[]> {
   const count = scaled(settings, 1_600_000)
@@ -29,10 +31,21 @@ async function runRead(settings: Settings): Promise<Figure[]> {
   const against = { unit: 'MB/s', against: BARE, baselines: megabytes(samples[BARE]) }
   const figure = (name: string, member: string, target: number): Figure =>
     figureOf({ name, ...against, values: megabytes(samples[member]), target: atLeast(target) })
+  const price = (name: string, member: string, reusing: string): Figure =>
+    figureOf({
+      name,
+      unit: 'MB/s',
+      against: 'the same with reuseMemory',
+      baselines: megabytes(samples[reusing]),
+      values: megabytes(samples[member]),
+      target: atLeast(0.85),
+    })
   return [
     figure('read/same-thread', SAME_THREAD, 0.35),
     figure('read/ahead-main-thread', AHEAD_MAIN, 0.6),
     figure('read/ahead-worker', AHEAD_WORKER, 0.6),
+    price('read/valid-same-thread', VALID_SAME_THREAD, SAME_THREAD),
+    price('read/valid-ahead-main-thread', VALID_AHEAD_MAIN, AHEAD_MAIN),
   ]
 }
 
@@ -50,6 +63,7 @@ function membersOf(settings: Settings, walrus: Walrus, directory: string, count:
     return bytes / read.seconds
   }
   const handle = walrus.handle()
+  const reusing = { topic: TOPIC, reuseMemory: true }
   return [
     {
       name: BARE,
@@ -59,14 +73,20 @@ function membersOf(settings: Settings, walrus: Walrus, directory: string, count:
     {
       name: SAME_THREAD,
       warmBytes: 0,
-      run: async () => rate(await inThread(settings, 'readInThread', { handle, topic: TOPIC })),
+      run: async () => rate(await inThread(settings, 'readInThread', { handle, ...reusing })),
     },
-    { name: AHEAD_MAIN, warmBytes: 0, run: async () => rate(await readAll(walrus, { topic: TOPIC })) },
+    { name: AHEAD_MAIN, warmBytes: 0, run: async () => rate(await readAll(walrus, reusing)) },
     {
       name: AHEAD_WORKER,
       warmBytes: 0,
-      run: async () => rate(await inThread(settings, 'readInThread', { handle, topic: TOPIC, readAhead: true })),
+      run: async () => rate(await inThread(settings, 'readInThread', { handle, ...reusing, readAhead: true })),
     },
+    {
+      name: VALID_SAME_THREAD,
+      warmBytes: 0,
+      run: async () => rate(await inThread(settings, 'readInThread', { handle, topic: TOPIC })),
+    },
+    { name: VALID_AHEAD_MAIN, warmBytes: 0, run: async () => rate(await readAll(walrus, { topic: TOPIC })) },
   ]
 }
 
@@ -75,6 +95,6 @@ const megabytes = (bytesPerSecond: readonly number[]): number[] => bytesPerSecon
 export const read: Case = {
   name: 'read',
   about:
-    'sequential read with views from the page cache, every checksum verified: against bare preads of the same files',
+    'sequential read from the page cache, every checksum verified: with reuseMemory against bare preads of the same files, and without it',
   run: runRead,
 }

@@ -40,6 +40,7 @@ export class PartitionReader<Value> {
   readonly #codec: ValueCodec
   readonly #source: WindowSource
   readonly #offsetEnd: number
+  readonly #reusesMemory: boolean
   /** The partition's count of losses, to which the reader's position applies. */
   readonly #losses: number
   #from: FillRequest['from']
@@ -62,7 +63,12 @@ export class PartitionReader<Value> {
     place: PartitionPlace,
     codec: ValueCodec,
     start: ReadStart,
-    options: SourceOptions & { fs: FileSystem | undefined; offsetEnd: number; losses?: number | undefined },
+    options: SourceOptions & {
+      fs: FileSystem | undefined
+      offsetEnd: number
+      losses?: number | undefined
+      reuseMemory?: boolean | undefined
+    },
   ) {
     this.#shared = new SharedPartition(client.memory, place.slot)
     this.#losses = options.losses ?? this.#shared.losses
@@ -73,6 +79,7 @@ export class PartitionReader<Value> {
     this.#offsetFrom = start.offset
     this.#timestampFrom = start.timestampMs ?? Number.NEGATIVE_INFINITY
     this.#offsetEnd = options.offsetEnd
+    this.#reusesMemory = options.reuseMemory === true
     if (client.isInCluster) this.#source = new ClusterSource(client, place.slot)
     else if (options.fs === undefined) this.#source = new PoolSource(client, place, options)
     else this.#source = new ThreadSource(client, options.fs, place, options)
@@ -116,7 +123,7 @@ export class PartitionReader<Value> {
         ? this.#copied(window, at)
         : new Batch<Value>(region, at, this.#at, partition, this.#codec, this.#offsetFrom, content)
       // Compaction may have removed all of its records.
-      if (batch.count > 0) return batch
+      if (batch.count > 0) return this.#reusesMemory ? batch.withoutCopies() : batch
     }
     return undefined
   }

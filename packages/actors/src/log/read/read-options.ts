@@ -22,10 +22,17 @@ export type ReadOptions = {
   follow?: boolean | undefined
   /** Aborts the read, which rejects with the signal's reason. */
   signal?: AbortSignal | undefined
+  /** Also yields the copies that `redrive` has appended, for which `isRedriven` is true. Default: false. */
+  redriven?: boolean | undefined
   /** The partition to read. Default: all partitions. */
   partition?: number | undefined
   /** Prefetches and verifies batches on another thread. Always on in the main thread. Default: false. */
   readAhead?: boolean | undefined
+  /**
+   * Saves the copy that keeps `bytes`, `key` and a value of the `'bytes'` codec valid. They are then views of shared memory, which holds other
+   * records once the next batch is pulled. Default: false. See docs/guide/reading.md.
+   */
+  reuseMemory?: boolean | undefined
 }
 
 const isStrings = (value: unknown): boolean =>
@@ -37,9 +44,11 @@ const readOptions = z.later(() =>
     to: z.optional(endPosition()),
     positions: z.optional(z.known<readonly string[]>(isStrings, 'an array of strings')),
     follow: z._default(z.boolean(), false),
+    redriven: z.optional(z.boolean()),
     signal: z.optional(abortSignal()),
     partition: z.optional(z.whole(0)),
     readAhead: z.optional(z.boolean()),
+    reuseMemory: z.optional(z.boolean()),
   }),
 )
 

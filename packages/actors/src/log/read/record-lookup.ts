@@ -242,7 +242,7 @@ function batchWith(
   for (let at = 0; at < bytes;) {
     const end = at + batchLength(region, at)
     if (offset < batchBaseOffset(region, at) + batchRecordCount(region, at))
-      return new Batch(region, at, end, place.partition, codec, offset)
+      return new Batch(region, at, end, place.partition, codec, offset).withoutCopies()
     at = end
   }
   return undefined
