@@ -17,7 +17,7 @@ import { bytesOfCopied } from '../system/kernel/envelope.js'
 import { unsendableError } from '../system/kernel/errors.js'
 import type { KernelParts } from '../system/kernel/parts.js'
 import { failureText } from './entity-errors.js'
-import { encodeValue } from './entity-type.js'
+import { encodeKept } from './entity-type.js'
 import { type Handling, headersOf } from './handling.js'
 import { interruptedError } from './interruptions.js'
 import { EntityMessage } from './routing/messages.js'
@@ -144,7 +144,7 @@ export class EntityReminders implements ReminderStore {
   }
 
   set(cause: EventCause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void {
-    const reminder = newReminder(name, time, method, encodeValue(args), thisClock.dateMs())
+    const reminder = newReminder(name, time, method, encodeKept(args), thisClock.dateMs())
     if (this.#isRedundant(reminder)) return
     this.#checkRoom(reminder)
     this.#hold(cause, reminder)

@@ -4,9 +4,8 @@ import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import { journaledOptionsOf } from '../journal/define-journaled-actor.js'
 import type { AnyOptions } from '../journal/journaled-options.js'
 import { recordTooLargeError } from '../log/common/errors.js'
-import { CODECS } from '../log/values/codec.js'
+import { packValue } from '../log/values/codec.js'
 import { shortText } from '../log/values/short-text.js'
-import { withStoredMaps } from '../log/values/stored-map.js'
 import type { ChildrenStrategy } from '../runtime/supervision.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import type { FilledEntitiesOptions } from './entities-options.js'
@@ -47,18 +46,29 @@ export function requireRoom(bytes: number): void {
   if (bytes > BYTES_MAX) throw recordTooLargeError(bytes)
 }
 
-/** Encodes a value in the journal format. Throws `INVALID_ARGUMENT`, or `RECORD_TOO_LARGE` if the value plus `bytesBeside` is too large. */
-export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
-  const bytes = CODECS.msgpack.encode(withStoredMaps(value))
-  requireRoom(bytes.length + bytesBeside)
-  return bytes
+/**
+ * Encodes a value of Walrus's own, or one that was read from the log, in the journal format. It skips the checks of `encodeInPool`. Throws
+ * `RECORD_TOO_LARGE` if it does not fit into a record.
+ */
+export function encodeValue(value: unknown): Uint8Array {
+  const packed = packValue(value, 'unchecked', 'value')
+  requireRoom(packed.length)
+  return Uint8Array.prototype.slice.call(packed)
 }
 
-/** Like `encodeValue`, but the result shares the packer's buffer to save a copy. Use it only for short-lived bytes. */
+/**
+ * Encodes a value of the application in the journal format. Throws `INVALID_ARGUMENT`, or `RECORD_TOO_LARGE` if the value plus `bytesBeside`
+ * is too large. The result shares the packer's buffer to save a copy, so use it only for short-lived bytes.
+ */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
-  const packed = CODECS.msgpack.prepare(withStoredMaps(value)) as Uint8Array
+  const packed = packValue(value, 'state', 'value')
   requireRoom(packed.length + bytesBeside)
   return packed
+}
+
+/** Like `encodeInPool`, for bytes that stay in memory. */
+export function encodeKept(value: unknown, bytesBeside = 0): Uint8Array {
+  return Uint8Array.prototype.slice.call(encodeInPool(value, bytesBeside))
 }
 
 /** Shared, to avoid creating a `Buffer` for each key. A leading byte order mark is kept, because it is part of the key. */

@@ -15,23 +15,10 @@ import { RECORDS_TAG } from '../system/kernel/received-records.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import type { SubscriptionSnapshot, SubscriptionStats } from '../system/snapshot.js'
 import { DeliveryWindow } from './delivery-window.js'
+import { type SubscribedRecord, subscribedRecordOf } from './subscribed-record.js'
 import type { FilledSubscribeOptions } from './subscription-options.js'
 
-/** The data of a record that a subscription sends to an actor. `ReceivedRecord` adds `keyText` and `valueOrNull`. */
-export interface SubscribedRecord<Value = unknown> {
-  /** The record's partition. */
-  partition: number
-  /** Its offset in the partition. */
-  offset: number
-  /** Milliseconds since 1970. */
-  timestamp: number
-  /** The key's bytes; null if the record has no key. */
-  key: Uint8Array | null
-  /** The headers that the producer set; null if the record has none. */
-  headers: Record<string, unknown> | null
-  /** The value, decoded by the topic's codec. It is null for a tombstone, although the type does not say so. */
-  value: Value
-}
+export type { SubscribedRecord }
 
 /**
  * A record as the handler of a subscription receives it. The two members that it adds are getters that are not enumerable. So a copy does
@@ -363,14 +350,13 @@ function toMessages<Value>(records: readonly LogRecord<Value>[], recordsMax: num
   let message: SubscribedRecord<Value>[] = []
   let bytes = 0
   for (const record of records) {
-    const { partition, offset, timestamp, key, headers, value } = record
-    const size = (record.bytes?.length ?? 0) + (key?.length ?? 0)
+    const size = record.dataBytes
     if (message.length === recordsMax || (message.length > 0 && bytes + size > MESSAGE_BYTES_MAX)) {
       messages.push(message)
       message = []
       bytes = 0
     }
-    message.push({ partition, offset, timestamp, key, headers, value })
+    message.push(subscribedRecordOf(record))
     bytes += size
   }
   if (message.length > 0) messages.push(message)

@@ -3,6 +3,7 @@ import vm from 'node:vm'
 import { Region } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import { CODECS } from '#actors/log/values/codec.js'
+import { pack } from '#actors/log/values/msgpack.js'
 import { withStoredMaps } from '#actors/log/values/stored-map.js'
 
 // The application's copy. Outside the bundle, an import would give this test the codec's own.
@@ -25,11 +26,11 @@ describe('a msgpack value round-trips', () => {
     const source = `({
       at: new Date(86400000), frame: new Uint8Array([1, 2, 3]), doubles: new Float64Array([1.5]), tags: new Set(['hot']),
       pattern: /a/g, list: [1, { two: 2 }], memory: new ArrayBuffer(4), view: new DataView(new ArrayBuffer(2)),
-      names: new Map([['a', 1]]),
     })`
     const here = vm.runInThisContext(source)
-    expect(roundTrip(vm.runInNewContext(source))).toStrictEqual({ ...here, names: { a: 1 } })
-    expect(roundTrip(withStoredMaps(vm.runInNewContext(source)))).toStrictEqual(here)
+    expect(roundTrip(vm.runInNewContext(source))).toStrictEqual(here)
+    const state = vm.runInNewContext(`new Map([[1, ${source}]])`)
+    expect(roundTrip(withStoredMaps(state))).toStrictEqual(new Map([[1, here]]))
     expect(roundTrip(vm.runInNewContext(`new RangeError('one')`))).toStrictEqual(new RangeError('one'))
   })
 
@@ -103,7 +104,8 @@ test("an application's own msgpackr extensions do not conflict with those of the
     expect(packr.unpack(packr.pack([new Own()]))).toStrictEqual([new Own()])
   }
   const values = [new Map([[1, 2]]), new Float32Array(2), new Error('x'), { text: 'own' }]
-  expect(roundTrip(withStoredMaps([...values.slice(0, 3), new Own()]))).toStrictEqual(values)
+  expect(roundTrip(withStoredMaps(values))).toStrictEqual(values)
+  expect(read(pack(new Own(), 'value'))).toStrictEqual({ text: 'own' })
 })
 
 test('a truncated value is rejected, regardless of the bytes that follow it', () => {

@@ -1,5 +1,5 @@
 import { RECORD_BYTES_MAX } from '@walrus-log/core'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Codec, RecordOptions, Walrus } from '#actors/index.js'
 import { murmur2, partitionOfKey } from '#actors/log/append/partitioner.js'
 import { newName, suiteLog } from '../suite-log.js'
@@ -61,12 +61,10 @@ describe('codecs', () => {
     value instanceof Uint8Array ? Buffer.from(value).toString('hex') : typeof value === 'bigint' ? Number(value) : value
 
   test('reject unsupported values, and write nothing for them', async () => {
-    const circular: Record<string, unknown> = {}
-    circular['self'] = circular
     const wrong: Record<Codec, unknown[]> = {
       bytes: ['text', null, undefined, 1, {}, [1], new Uint16Array(2)],
-      utf8: [Buffer.from('x'), null, undefined, 1, {}],
-      json: [undefined, () => {}, Symbol('x'), 1n, circular],
+      utf8: [Buffer.from('x'), null, undefined, 1, {}, '\ud800'],
+      json: [undefined, () => {}, Symbol('x'), Number.NaN, new Map()],
       msgpack: [Symbol('x'), () => {}],
     }
     const good: Record<Codec, unknown> = { bytes: Buffer.from('good'), utf8: 'good', json: 'good', msgpack: 'good' }
@@ -90,40 +88,11 @@ describe('codecs', () => {
 
 test('a json topic explains why a value cannot be serialized', async () => {
   const producer = (await topicOf<unknown>(logOf(), 'json')).producer()
-  const message = expect.stringContaining('but got an object (Do not know how to serialize a BigInt); convert it')
-  await expectRefusal(producer.append({ id: 1n }), 'INVALID_ARGUMENT', { message })
-})
-
-function refuse(): never {
-  throw new Error('nobody may look')
-}
-
-test('a json topic warns once if serialization drops part of a value, even if that value is an error with its own fields', async () => {
-  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const losses: [place: string, value: unknown][] = [
-    ['value.job.error', { job: { error: new RangeError('empty') } }],
-    ['value.list[1]', { list: [1, new Map([[1, 2]])] }],
-    ['value', Object.assign(new Error('no such file'), { code: 'ENOENT' })],
-  ]
-  try {
-    for (const [valuePath, value] of losses) {
-      const topic = await topicOf<unknown>(logOf(), 'json')
-      const producer = topic.producer()
-      await producer.append({ nothing: {}, code: 'E', none: new Map(), at: new Date(0), boxed: Object('a') })
-      await producer.append({ nothing: {}, hostile: Object.defineProperty({}, Symbol.toStringTag, { get: refuse }) })
-      expect(warned).not.toHaveBeenCalled()
-      await producer.append(value)
-      producer.send(value)
-      await producer.appendBatch([value])
-      const words = expect.stringContaining(
-        `topic ${topic.name} has codec 'json', which drops the content of ${valuePath} (`,
-      )
-      expect(warned.mock.calls).toEqual([[words, { code: 'WALRUS_JSON' }]])
-      warned.mockClear()
-    }
-  } finally {
-    warned.mockRestore()
+  const message = expect.stringContaining('but got an object (nobody may look); convert it')
+  const toJSON = (): never => {
+    throw new Error('nobody may look')
   }
+  await expectRefusal(producer.append({ id: { toJSON } }), 'INVALID_ARGUMENT', { message })
 })
 
 test('a topic created with the wrong codec rejects the first value, and the error explains how to fix the codec', async () => {
@@ -174,6 +143,9 @@ test('a msgpack topic rejects values whose content would be lost, and the error 
     new WeakMap(),
     new URLSearchParams('a=1'),
     Object(5),
+    new URL('http://x/'),
+    new Map([['a', 1]]),
+    new (class {})(),
     new (class extends Map<number, number> {})([[1, 2]]),
   ]
   for (const nothing of unserializables) {
@@ -183,12 +155,9 @@ test('a msgpack topic rejects values whose content would be lost, and the error 
     await expectRefusal(producer.append(value), 'INVALID_ARGUMENT', { field })
     await expectRefusal(producer.append('x', { headers: { a: nothing } }), 'INVALID_ARGUMENT', { field: 'headers.a' })
   }
-  class Trip {
-    readonly from = 'SFO'
-  }
   const kept = [new Date(1e12), new Set([1]), /a/g, new Float64Array([1.5]), 2n ** 70n, new Error('x')]
-  await producer.append([...kept, new Trip(), new URL('http://x/'), new Map([['a', 1]]), new (class {})()])
-  expect(await readValues(topic)).toEqual([[...kept, { from: 'SFO' }, 'http://x/', { a: 1 }, {}]])
+  await producer.append(kept)
+  expect(await readValues(topic)).toEqual([kept])
 })
 
 describe('keys', () => {

@@ -17,13 +17,8 @@ import {
 import type { LogRecord } from '../../log/read/batch.js'
 import type { Topic } from '../../log/topic.js'
 import { withinDeadline } from '../../runtime/deadline.js'
-import {
-  endOf,
-  type SubscribedRecord,
-  type Subscription,
-  type SubscriptionEnd,
-  warnIfFailed,
-} from '../../subscription/subscription.js'
+import { subscribedRecordOf } from '../../subscription/subscribed-record.js'
+import { endOf, type Subscription, type SubscriptionEnd, warnIfFailed } from '../../subscription/subscription.js'
 import { checkSubscribeOptions } from '../../subscription/subscription-options.js'
 import type { ReplyTarget } from '../../system/kernel/asks.js'
 import { checkNames } from '../../system/kernel/checks.js'
@@ -189,7 +184,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
 
   readonly #deliver = (record: LogRecord<Value>, context: DeliveryContext): Promise<unknown> => {
     const { attempt } = context
-    const { partition, offset, timestamp, key } = record
+    const { partition, offset, timestamp, keyView: key } = record
     if (key === null || !isUtf8(key)) throw noKey(this.#topic.name, record)
     const signal = this.#hasTimeout ? context.signal : partitionSignalOf(context)
     // The entity may keep the record without a copy, because each send decodes it again.
@@ -204,8 +199,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     if (this.#latestMs[partition] > timestamp) mark.push(this.#latestMs[partition])
     const entity = this.#entities.get(keyText(key))
     return this.#retries.run((replyTo, isResend) => {
-      const { headers, value } = record
-      const records: SubscribedRecord<Value>[] = [{ partition, offset, timestamp, key: key.slice(), headers, value }]
+      const records = [subscribedRecordOf(record)]
       this.#delivered++
       if (isResend || attempt > 1) this.#redelivered++
       entity.send(this.#method, [records], mark, sendOptions, replyTo)

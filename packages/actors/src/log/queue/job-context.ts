@@ -2,8 +2,9 @@
 
 import { invalidOption, Region, WalrusError } from '@walrus-log/core'
 import { noteCopy } from '../../runtime/copies.js'
-import type { ValueCodec } from '../values/codec.js'
-import { pack, unpack } from '../values/msgpack.js'
+import { packValue, type ValueCodec } from '../values/codec.js'
+import { parseJson } from '../values/json.js'
+import { unpack } from '../values/msgpack.js'
 import { DELAY_WORDS, isDelay, ownBytes, SAVED_BYTES_MAX } from './protocol/job-bounds.js'
 import { PROGRESS_BYTES_MAX, RESULT_BYTES_MAX } from './protocol/messages.js'
 import type { WorkContext } from './queue-options.js'
@@ -64,7 +65,7 @@ function save(run: RunLink, state: unknown): Promise<void> {
 }
 
 function packWithin(bytesMax: number, value: unknown, name: string): Uint8Array {
-  const bytes = pack(value, name)
+  const bytes = packValue(value, 'msgpack', name)
   if (bytes.length <= bytesMax) return new Uint8Array(bytes)
   const message = `${name} must be a value of at most ${bytesMax} bytes in msgpack; got ${bytes.length} bytes, so keep the data elsewhere`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: name })
@@ -81,7 +82,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
 export function decodeValue(codec: ValueCodec, bytes: Uint8Array | null): unknown {
   if (bytes === null) return null
   // A region costs more than parsing a small input.
-  if (codec.name === 'json') return JSON.parse(asBuffer(bytes).toString())
+  if (codec.name === 'json') return parseJson(asBuffer(bytes).toString())
   const region = Region.allocate(bytes.length)
   region.put(0, bytes)
   noteCopy(bytes.length)

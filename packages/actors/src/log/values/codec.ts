@@ -1,8 +1,9 @@
 import { types } from 'node:util'
 import { type Codec, type Region, shown, WalrusError } from '@walrus-log/core'
-import { warnOfLoss } from './json-losses.js'
+import { parseJson } from './json.js'
 import { pack, unpackIn } from './msgpack.js'
 import { shortText } from './short-text.js'
+import { HAS_LONE_SURROGATE, type StoredForm, storable } from './storable.js'
 
 /** A value for `putPrepared`: text that is encoded in place, or bytes that are copied. */
 export type PreparedValue = string | Uint8Array
@@ -43,14 +44,14 @@ const utf8Codec: ValueCodec = {
 const jsonCodec: ValueCodec = {
   name: 'json',
   prepare: stringify,
-  encode: (value, topic) => Buffer.from(stringify(value, topic), 'utf8'),
-  decode: (region, at, length) => JSON.parse(textIn(region, at, length)),
+  encode: (value) => Buffer.from(stringify(value), 'utf8'),
+  decode: (region, at, length) => parseJson(textIn(region, at, length)),
 }
 
 const msgpackCodec: ValueCodec = {
   name: 'msgpack',
-  prepare: (value) => packValue(value, 'value'),
-  encode: (value) => Uint8Array.prototype.slice.call(packValue(value, 'value')),
+  prepare: (value) => packValue(value, 'msgpack', 'value'),
+  encode: (value) => Uint8Array.prototype.slice.call(packValue(value, 'msgpack', 'value')),
   decode: unpackIn,
 }
 
@@ -60,7 +61,7 @@ export interface CodecValues {
   bytes: Uint8Array
   /** Text. */
   utf8: string
-  /** The result of `JSON.parse`. */
+  /** The result of `JSON.parse`, except that an integer whose digits would change as a number is a `bigint`. */
   // biome-ignore lint/suspicious/noExplicitAny: stored values are untyped
   json: any
   /** Plain objects and arrays, dates, sets, errors and bytes. */
@@ -99,9 +100,10 @@ export function preparedBytes(value: PreparedValue): number {
   return typeof value === 'string' ? Buffer.byteLength(value, 'utf8') : value.length
 }
 
-function packValue(value: unknown, name: string): Uint8Array {
+/** Checks a value and packs it. Returns a view of the packer's buffer. `name` is the root of the path in an error. */
+export function packValue(value: unknown, form: Exclude<StoredForm, 'json'>, name: string): Uint8Array {
   try {
-    return pack(value, name)
+    return pack(storable(value, form, name), name)
   } catch (cause) {
     if (cause instanceof WalrusError) throw cause
     if (name !== 'headers') throw invalidValue('msgpack', value, cause)
@@ -110,15 +112,15 @@ function packValue(value: unknown, name: string): Uint8Array {
   }
 }
 
-function stringify(value: unknown, topic?: string): string {
+function stringify(value: unknown): string {
   let text: string | undefined
   try {
-    text = JSON.stringify(value)
+    text = JSON.stringify(storable(value, 'json', 'value'))
   } catch (cause) {
+    if (cause instanceof WalrusError) throw cause
     throw invalidValue('json', value, cause)
   }
   if (text === undefined) throw invalidValue('json', value)
-  if (topic !== undefined) warnOfLoss(value, text, topic)
   return text
 }
 
@@ -145,8 +147,9 @@ function hasMemory(bytes: Uint8Array): boolean {
 }
 
 function requireString(value: unknown, topic?: string): string {
-  if (typeof value === 'string') return value
-  throw invalidValue('utf8', value, undefined, topic)
+  if (typeof value !== 'string') throw invalidValue('utf8', value, undefined, topic)
+  if (value.isWellFormed()) return value
+  throw new WalrusError('INVALID_ARGUMENT', `value ${HAS_LONE_SURROGATE}`, { field: 'value' })
 }
 
 const NEEDS: Record<Codec, string> = {
@@ -157,7 +160,7 @@ const NEEDS: Record<Codec, string> = {
 }
 
 function invalidValue(codec: Codec, value: unknown, cause?: unknown, topic?: string): WalrusError {
-  // A getter may have thrown anything. Keep only the first line, because JSON's message for a circular structure continues with a diagram.
+  // A getter may have thrown anything.
   const message = Error.isError(cause) ? Object.getOwnPropertyDescriptor(cause, 'message')?.value : undefined
   const reason = typeof message === 'string' ? ` (${message.split('\n')[0]})` : ''
   return new WalrusError(
@@ -212,12 +215,12 @@ export function encodeKey(key: unknown): Uint8Array | undefined {
   )
 }
 
-/** Headers that are encoded once for many records. */
+/** Headers of Walrus's own that are encoded once for many records. */
 export class EncodedHeaders {
   #bytes: Uint8Array
 
   constructor(headers: Record<string, unknown>) {
-    this.#bytes = encodeHeaders(headers)!
+    this.#bytes = packValue(headers, 'unchecked', 'headers')
   }
 
   /** Wraps headers that are already encoded. */
@@ -238,7 +241,7 @@ export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (headers === undefined || headers === null) return undefined
   const encoded = typeof headers === 'object' ? EncodedHeaders.bytesOf(headers) : undefined
   if (encoded !== undefined) return encoded
-  const bytes = typeof headers === 'object' ? packValue(headers, 'headers') : undefined
+  const bytes = typeof headers === 'object' ? packValue(headers, formOfHeaders(headers), 'headers') : undefined
   // An object that is packed as anything but a map (a date, a set, an array) could not be read back as headers.
   if (bytes !== undefined && isMap(bytes[0])) return bytes
   throw new WalrusError(
@@ -246,6 +249,12 @@ export function encodeHeaders(headers: unknown): Uint8Array | undefined {
     `headers must be an object such as { name: value }; got ${shown(headers)}`,
     { field: 'headers' },
   )
+}
+
+/** A dead letter and a redriven record repeat stored headers, which must not be refused. */
+function formOfHeaders(headers: object): 'msgpack' | 'unchecked' {
+  if (types.isProxy(headers)) return 'msgpack'
+  return 'walrus-dead-letter' in headers || 'walrus-redriven' in headers ? 'unchecked' : 'msgpack'
 }
 
 /** Whether this is the first byte of a msgpack `fixmap`, `map 16` or `map 32`. */

@@ -4,29 +4,19 @@ import { builtInClass } from '../../runtime/messages/kinds.js'
 import { unpackNatively } from '../../runtime/messages/native-unpacking.js'
 import { addExtension, Packr } from '../../runtime/messages/packr.js'
 import { isSharedView } from '../../runtime/transfer.js'
-import { isOpaque, mapError, opaqueError } from './opaque.js'
-import { StoredMap } from './stored-map.js'
+import { isOpaque, opaqueError } from './opaque.js'
 
 // Packs headers, and the values of the 'msgpack' codec. Each result is self-contained, without record structures that would have to be
-// stored outside the log. msgpackr packs objects, arrays and Maps directly, and consults its extensions for any other object. The check
-// that a value survives a round trip runs in an extension, so it adds no cost for most values.
+// stored outside the log. msgpackr packs objects, arrays and Maps directly, and consults its extensions for any other object. An
+// extension refuses what could not be unpacked at all. An application's values first pass the stricter checks of storable.ts.
 
 const options = () => ({ useRecords: false, moreTypes: true, copyBuffers: true })
 
 let isPacking = false
-let hasMaps = false
 
-class ValuePackr extends Packr {
-  /** Detects that a value contains a `Map`: msgpackr reads this option only when it encounters one. */
-  get mapAsEmptyObject(): boolean {
-    hasMaps = true
-    return false
-  }
-}
-
-const packr = new ValuePackr(options())
+const packr = new Packr(options())
 /** A packer for objects with more than 65,535 properties. It is slower, so it is not used for other objects. */
-const widePackr = new ValuePackr({ ...options(), variableMapSize: true })
+const widePackr = new Packr({ ...options(), variableMapSize: true })
 /** Decodes every map as a `Map`. */
 const mapPackr = new Packr({ ...options(), mapsAsObjects: false })
 
@@ -48,11 +38,8 @@ export function pack(value: unknown, name: string): Uint8Array {
   // There is only one buffer, so a getter that packs another value would overwrite it.
   if (isPacking) throw new Error('a getter of the value tried to encode another value')
   isPacking = true
-  hasMaps = false
   try {
-    const bytes = packAny(value)
-    if (hasMaps && !isReadable(bytes)) throw mapError(value, name)
-    return bytes
+    return packAny(value)
   } catch (cause) {
     throw cause instanceof OpaqueFound ? opaqueError(cause.found, value, name) : cause
   } finally {
@@ -66,16 +53,6 @@ function packAny(value: unknown): Uint8Array {
   } catch (cause) {
     if (cause instanceof OpaqueFound) throw cause
     return widePackr.pack(value)
-  }
-}
-
-/** Whether the bytes can be unpacked. A `Map` with object keys cannot, because maps are decoded as plain objects. */
-function isReadable(bytes: Uint8Array): boolean {
-  try {
-    packr.unpack(bytes)
-    return true
-  } catch {
-    return false
   }
 }
 
@@ -162,6 +139,18 @@ addExtension({
   type: 0x74,
   unpack: (data: Uint8Array) => bodyOf(Uint8Array.prototype.slice.call(data, 1).buffer as ArrayBuffer, data[0]),
 })
+
+/**
+ * Wraps a `Map` so that it is decoded as a `Map`. msgpack has only one map type, which is decoded as an object. This is extension type 0x4d:
+ * an array of alternating keys and values.
+ */
+export class StoredMap {
+  readonly entries: readonly unknown[]
+
+  constructor(entries: readonly unknown[]) {
+    this.entries = entries
+  }
+}
 
 /** The `StoredMap`s decoded during `unpackMaps`, which must stay `Map`s. */
 let storedMaps: Set<unknown> | undefined

@@ -21,41 +21,26 @@ export function isOpaque(value: object): boolean {
   return types.isMap(value) ? builtInClass(value) === undefined : Object.keys(value).length === 0
 }
 
-/** `root` is the name of the whole value in the message. */
-export function opaqueError(value: object, whole: unknown, root: string): WalrusError {
+/** Why msgpack refuses a value that `isOpaque`, or a view that messages share. It follows the value's path in a message. */
+export function opaqueReason(value: object): string {
   if (types.isSharedArrayBuffer(value) || isSharedView(value))
-    return refusal(
-      (member) => member === value,
-      'is shared memory, which can change at any time; store a copy of its content',
-      whole,
-      root,
-    )
+    return 'is shared memory, which can change at any time; store a copy of its content'
   const remedy = types.isPromise(value)
     ? 'await it first'
     : ArrayBuffer.isView(value)
       ? 'store its bytes as a Uint8Array'
       : 'store its content as plain data'
-  const why = `is ${describeObject(value)}, which msgpack cannot represent; ${remedy}`
-  return refusal((member) => member === value, why, whole, root)
+  return `is ${describeObject(value)}, which msgpack cannot represent; ${remedy}`
 }
 
-export function mapError(whole: unknown, root: string): WalrusError {
-  const why =
-    'has a Map with objects, dates or bytes as keys, and would be decoded as an object; store its entries: [...map]'
-  return refusal((member) => types.isMap(member) && [...member.keys()].some(isObject), why, whole, root)
-}
-
-function isObject(value: unknown): boolean {
-  return typeof value === 'object' && value !== null
-}
-
-function refusal(isWanted: (value: unknown) => boolean, why: string, whole: unknown, root: string): WalrusError {
-  const field = `${root}${findMember(isWanted, whole) ?? ''}`
-  return new WalrusError('INVALID_ARGUMENT', `${field} ${why}`, { field })
+/** `root` is the name of the whole value in the message. */
+export function opaqueError(value: object, whole: unknown, root: string): WalrusError {
+  const field = `${root}${findMember((member) => member === value, whole) ?? ''}`
+  return new WalrusError('INVALID_ARGUMENT', `${field} ${opaqueReason(value)}`, { field })
 }
 
 /** Returns the path to the first matching member, such as `.list[1]`, or `''` for the value itself. Searches plain objects and arrays. */
-export function findMember(isWanted: (value: unknown) => boolean, whole: unknown): string | undefined {
+function findMember(isWanted: (value: unknown) => boolean, whole: unknown): string | undefined {
   const seen = new Set<object>()
   const search = (value: unknown, depth: number): string | undefined => {
     if (isWanted(value)) return ''
