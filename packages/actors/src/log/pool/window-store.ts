@@ -12,7 +12,7 @@ export interface ReadWindow {
 }
 
 /** Invalidates the window's content before it is filled again. Returns the validity check for the new content. */
-export function refill({ fills }: ReadWindow): WindowContent {
+export function refill({ fills }: Pick<ReadWindow, 'fills'>): WindowContent {
   fills[0]++
   return new WindowContent(fills, 0, fills[0] + 1)
 }
