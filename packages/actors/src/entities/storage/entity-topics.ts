@@ -180,7 +180,7 @@ export class EntityTopicPartition implements LogPartition {
     const { client, access, place } = this.#topic.parts
     const options = checkReadOptions({ from, partition: this.#partition, follow: signal !== undefined, signal })
     client.requireAccepting()
-    for await (const batch of readStored(client, place, access, options)) {
+    for await (const batch of readStored(client, place, access, { ...options, reuseMemory: true })) {
       if (batch.gap === undefined) yield batch
       else if (batch.gap === 'data-loss' && onGap !== undefined) onGap([batch.from, batch.to])
       else throw lostRecordsError(this.name, [batch.from, batch.to])
