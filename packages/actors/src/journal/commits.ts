@@ -26,6 +26,8 @@ export interface EventApplier<State, Event> {
 export class JournalCommit<State, Event> {
   /** Undefined while the commit has waiters but no events. */
   events: Event[] | undefined
+  /** The state without these events and all later ones. */
+  stateBefore: State | undefined
   /** The outcome of its append. Undefined while the append is in flight. */
   outcome: true | Error | undefined
   next: JournalCommit<State, Event> | undefined
@@ -54,7 +56,7 @@ export class JournalCommit<State, Event> {
  *
  * Invariants: `state` is the recovered state plus the events of all released commits, of those from `#oldest` to `#newest`, and of
  * `#collected`; waiters are released in arrival order, each once all earlier commits have `outcome === true`; after a failed commit,
- * no later one is released and no more events are accepted.
+ * no later one is released, no more events are accepted, and `state` has only the events of the released commits.
  */
 export class Commits<State, Event> {
   readonly #applier: EventApplier<State, Event>
@@ -126,12 +128,14 @@ export class Commits<State, Event> {
 
   /** Ends the command. Returns the commit to append after the earlier ones, or undefined if there are no events. */
   end(): JournalCommit<State, Event> | undefined {
+    const stateBefore = this.#stateBefore
     const commit = this.#endCollecting()
     if (commit?.events === undefined) {
       for (let waiting = commit?.first; waiting !== undefined; waiting = waiting.next)
         this.#waitForAppends(waiting.waiter, waiting.state)
       return undefined
     }
+    commit.stateBefore = stateBefore
     if (this.#newest === undefined) this.#oldest = commit
     else this.#newest.next = commit
     this.#newest = commit
@@ -152,10 +156,7 @@ export class Commits<State, Event> {
     return commit
   }
 
-  /**
-   * Records the outcome of an append. Returns the error only for the first failure, after which the state may include events that were
-   * never stored.
-   */
+  /** Records the outcome of an append. Returns the error only for the first failure. */
   settle(commit: JournalCommit<State, Event>, error?: Error): Error | undefined {
     commit.outcome = error ?? true
     for (let oldest = this.#oldest; oldest?.outcome !== undefined; oldest = this.#oldest) {
@@ -169,9 +170,13 @@ export class Commits<State, Event> {
     return undefined
   }
 
-  /** Fails all waiters, and releases nothing from now on. Returns the error. */
+  /** Takes back the events that are not known to be durable, fails all waiters, and releases nothing from now on. Returns the error. */
   fail(error: Error): Error {
     const oldest = this.#oldest
+    if (oldest !== undefined) {
+      this.#state = oldest.stateBefore as State
+      if (this.#isCollecting) this.#stateBefore = this.#state
+    }
     this.#failure = error
     this.#oldest = undefined
     this.#newest = undefined

@@ -2,6 +2,7 @@
 // immediately, and delays each answer until all events up to that command are durable.
 
 import { WalrusError } from '@walrus-log/core'
+import { type DurableState, WHEN_DURABLE } from '../runtime/scope.js'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
 import { DeferredAnswer } from '../system/kernel/deferred-answer.js'
 import type { End, Hooks } from '../system/kernel/definition.js'
@@ -248,6 +249,11 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
     )
   }
 
+  /** See `Scope.whenDurable`. */
+  whenDurable(): Promise<unknown> | undefined {
+    return this.#commits?.isDurable === false ? this.#durably(undefined) : undefined
+  }
+
   /** Resolves to `value`, which must not be a promise, once all earlier decisions are durable. */
   #durably(value: unknown): Promise<unknown> {
     const answer = new DeferredAnswer()
@@ -427,7 +433,7 @@ class Appending implements CommandEvents {
 }
 
 /** An incarnation's hooks. Its handlers are added as own properties when it starts. */
-class Behaviour implements Hooks {
+class Behaviour implements Hooks, DurableState {
   readonly #incarnation: Incarnation
 
   constructor(incarnation: Incarnation) {
@@ -452,6 +458,10 @@ class Behaviour implements Hooks {
 
   onReceiveTimeout(): unknown {
     return this.#incarnation.hook('onReceiveTimeout')
+  }
+
+  [WHEN_DURABLE](): Promise<unknown> | undefined {
+    return this.#incarnation.whenDurable()
   }
 }
 

@@ -4,6 +4,13 @@ import { withinDeadline } from './deadline.js'
 /** Closing takes a commit, so an outage or a stalled disk can delay it for long. The owner's successor then starts beside it. */
 const CLOSING_MS_MAX = 5000
 
+/** The method by which a journaled actor's behaviour supplies `Scope.whenDurable`. */
+export const WHEN_DURABLE = Symbol('whenDurable')
+
+export interface DurableState {
+  [WHEN_DURABLE]?(): Promise<unknown> | undefined
+}
+
 /** What one incarnation of an actor has opened, and must not outlive it. */
 export class Scope {
   /** Set once the scope has ended. Calls that it cuts short reject with this. */
@@ -16,6 +23,11 @@ export class Scope {
   isCausedByEnd: (error: unknown) => boolean = () => false
   /** Returns a test of whether any of this thread's asks that are now in the actor's mailbox still awaits its answer. */
   watchQueuedAsks: () => () => boolean = () => () => false
+  /**
+   * Set for a journaled actor. Resolves when all that its state now shows is durable, and rejects if an append fails or has failed. Returns undefined
+   * if there is nothing to wait for.
+   */
+  whenDurable: DurableState[typeof WHEN_DURABLE]
 
   requireOpen(): void {
     if (this.reason !== undefined) throw this.reason

@@ -68,6 +68,7 @@ test('replies stay in order, reflect only durable events and stop at a failure, 
         for (const { error } of refused) expect(error).toBe(`append ${durable}`)
         expect(failure?.message).toBe(hasFailed && outcomes.length > before ? `append ${durable}` : undefined)
         expect(commits.failure !== undefined).toBe(hasFailed)
+        expect(commits.state).toEqual(eventsUpTo((hasFailed ? durable : COMMANDS) - 1))
       }
       expect(outcomes.length).toBe(2 * COMMANDS)
       runs++
