@@ -3,6 +3,7 @@ import type { BatchContext, LogRecord } from 'walrus-log'
 import { program } from '../../packages/actors/test/system/program.js'
 import { collectWarnings } from '../../packages/actors/test/transaction/support.js'
 import { appendNumbers, numbers, sorted, valuesOf } from '../../packages/cluster/test/support/numbers.js'
+import { until } from '../../packages/core/test/support/waiting.js'
 import { type Host, uses } from './hosts.js'
 
 export function stageTests(host: Host): void {
@@ -24,6 +25,27 @@ export function stageTests(host: Host): void {
     await consumer.transform(url('stage.js'), { threads: 2, args: out.name, deadLetters: dead.name })
     expect(sorted(await valuesOf(out))).toEqual(numbers(0, 50).filter((value) => value !== 7))
     expect([await valuesOf(dead), (await input.describeGroup('threaded')).lag]).toEqual([[7], 0])
+  })
+
+  test('closing a stage whose output is full never counts as a crash', { tags: 'deep' }, async () => {
+    const warnings = collectWarnings()
+    const names = ['stalled', 'stalled.out', 'stalled.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['stalled'] })
+    const input = await walrus.topic<number>('stalled', { codec: 'json' })
+    const out = await walrus.topic<string>('stalled.out', { codec: 'json', bufferBytes: 65_536 })
+    await out.createGroup('stalled')
+    await out.append('x'.repeat(70_000))
+    await until(async () => (await out.stats()).buffer!.fill >= 1)
+    await appendNumbers(input, 0, 3)
+    for (let closes = 0; closes < 4; closes++) {
+      const consumer = input.consumer('stalled')
+      const running = consumer.transform((_, tx) => tx.append(out, 'row'), { deadLetters: 'stalled.dead' })
+      running.catch(() => {})
+      await until(() => consumer.stats().handled > 0)
+      await expect(consumer.close()).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+    }
+    expect(warnings.filter((warning) => warning.includes('crashed'))).toEqual([])
+    expect((await input.describeGroup('stalled')).lag).toBe(3)
   })
 
   test("a sink stores each record once, although its former owner's batch arrives late", async () => {

@@ -6,6 +6,8 @@
 import {
   type CursorEntry,
   type CursorKey,
+  type CursorMarks,
+  decodeCursor,
   encodeCursor,
   type OpenRecords,
   type RetryScheduler,
@@ -53,6 +55,8 @@ export class TransformOutput {
   #commits: Commit[] = []
   #isSending = false
   readonly #refused = new WeakSet<Source>()
+  /** The last cursor that each grant has committed. */
+  readonly #committed = new WeakMap<Source, Uint8Array>()
   /** The number of the last commit that had records. */
   #lastNumber: number | undefined
 
@@ -128,6 +132,21 @@ export class TransformOutput {
     }
   }
 
+  /**
+   * Call when the last `write` of a stopped run has failed. Drops the uncommitted records, and removes the run's crash marks from the committed cursors,
+   * because the next consumer would take them for a crash. It has the failed commit's number, so it changes nothing if that has taken effect after all.
+   */
+  async giveUp(): Promise<void> {
+    const cursors = new Map<Source, Uint8Array>()
+    for (const source of this.#commits.at(-1)?.cursors.keys() ?? []) {
+      const committed = this.#committed.get(source)
+      const entry = committed && decodeCursor(committed, 0)
+      if (entry?.marks === undefined) continue
+      cursors.set(source, encodeCursor({ ...entry, marks: withoutCleared(entry.marks, source.cursor().marks) }))
+    }
+    await this.#send({ records: new PendingRecords(this.#options.client), cursors })
+  }
+
   /** A refused commit is sent again without the refused partitions, and with the same number, so that at most one version takes effect. */
   async #send(commit: Commit): Promise<void> {
     const { client, source } = this.#options
@@ -147,6 +166,7 @@ export class TransformOutput {
       const lost = await client.writableControl.transact({ ...request, awaitsRecords: false })
       if (lost.length === 0) {
         this.#lastNumber = batches.length > 0 ? request.number : undefined
+        for (const [of, cursor] of cursors) this.#committed.set(of, cursor)
         return
       }
       for (const of of cursors.keys()) if (lost.includes(of.partition)) this.#refuse(of)
@@ -173,4 +193,11 @@ export class TransformOutput {
     this.#lastNumber = undefined
     releaseSender(client, sender)
   }
+}
+
+/** Keeps only those suspicions of `committed` that `current` still has, at their current level. */
+function withoutCleared(committed: CursorMarks, current: CursorMarks | undefined): CursorMarks {
+  const offsets = new Set(committed.suspects?.filter((_, index) => index % 2 === 0))
+  const suspects = current?.suspects?.filter((_, index, pairs) => offsets.has(pairs[index - (index % 2)]))
+  return { ...committed, suspects, isWatched: committed.isWatched && current?.isWatched }
 }

@@ -23,7 +23,21 @@ export interface Range {
   last: LogRecord
 }
 
+/** Calls have resolved for the offsets from `from` up to `to`, but the sink's position has not passed them. */
+export interface Lapse {
+  partition: number
+  from: number
+  to: number
+}
+
 export class SinkPositions {
+  /**
+   * Set if the last `load` has found a lapse, although the records of an earlier one were delivered again and the sink has come no further. A
+   * single lapse may be a commit that the database has lost.
+   */
+  repeatedLapse: Lapse | undefined
+  /** By partition: its last lapse. */
+  readonly #lapses = new Map<number, Lapse>()
   readonly #client: LogClient
   readonly #topic: TopicPlace
   #histories: History[] = []
@@ -54,9 +68,20 @@ export class SinkPositions {
     await Promise.all(partitions.map((partition) => this.#checkTombstones(partition, stored.get(partition))))
     const isMoved = partitions.some((partition) => stored.get(partition)?.offset !== this.offsetOf(partition))
     const isChanged = isMoved || !isSameHistory(this.#histories, histories)
+    this.repeatedLapse = undefined
+    for (const partition of partitions) this.#noteLapse(partition, stored.get(partition)?.offset ?? 0)
     this.#stored = stored
     this.#histories = histories
     return isChanged
+  }
+
+  #noteLapse(partition: number, from: number): void {
+    const to = this.offsetOf(partition) ?? 0
+    if (from >= to) return
+    const last = this.#lapses.get(partition)
+    const lapse = { partition, from, to }
+    if (last?.from === from && to <= last.to) this.repeatedLapse = lapse
+    this.#lapses.set(partition, lapse)
   }
 
   /** Call this after a batch has been read. Resolves to undefined if the topic's history has changed since `load`, and with it perhaps the records. */
