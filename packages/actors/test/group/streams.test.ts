@@ -1,6 +1,6 @@
-import { Duplex, Transform, Writable } from 'node:stream'
+import { Duplex, Readable, Transform, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { ReadableStream, WritableStream } from 'node:stream/web'
+import { ReadableStream, TransformStream, WritableStream } from 'node:stream/web'
 import { describe, expect, test } from 'vitest'
 import type { Consumer, ConsumerOptions, LogRecord, Topic } from '#actors/index.js'
 import { ConsumerStream } from '#actors/log/groups/consumer-stream.js'
@@ -45,6 +45,15 @@ const toValue = () =>
     transform: (record: LogRecord<number>, _encoding, done) => done(null, record.value),
   })
 
+async function* toValues(records: AsyncIterable<LogRecord<number>>): AsyncGenerator<number> {
+  for await (const { value } of records) yield value
+}
+
+async function* toValuesLater(records: AsyncIterable<LogRecord<number>>): AsyncGenerator<number> {
+  await new Promise((resolve) => setImmediate(resolve))
+  yield* toValues(records)
+}
+
 /** These pipelines finish a record before they ask for the next, so only the rejected order and later ones are redelivered. */
 const exactWays: [string, Way][] = [
   ['pipeline(consumer, writable)', (consumer, warehouse) => pipeline(consumer, warehouse.writable())],
@@ -56,6 +65,17 @@ const exactWays: [string, Way][] = [
 
 const bufferedWays: [string, Way][] = [
   ['pipeline(consumer, transform, …)', (consumer, warehouse) => pipeline(consumer, toValue(), warehouse.writable())],
+  ['pipeline(consumer, generator, …)', (consumer, warehouse) => pipeline(consumer, toValues, warehouse.writable())],
+  [
+    'pipeline(consumer, generator that awaits first, …)',
+    (consumer, warehouse) => pipeline(consumer, toValuesLater, warehouse.writable()),
+  ],
+  ['Readable.from(consumer)', (consumer, warehouse) => pipeline(Readable.from(consumer), warehouse.writable())],
+  [
+    'ReadableStream.from(consumer).pipeThrough(…)',
+    (consumer, warehouse) =>
+      warehouse.takeAll(ReadableStream.from(consumer).pipeThrough(new TransformStream({}, { highWaterMark: 8 }))),
+  ],
   [
     'ReadableStream.from(consumer)',
     (consumer, warehouse) =>
@@ -64,6 +84,22 @@ const bufferedWays: [string, Way][] = [
   [
     'a loop over ReadableStream.from(consumer)',
     (consumer, warehouse) => warehouse.takeAll(ReadableStream.from(consumer)),
+  ],
+]
+
+/** Node ends these pipelines only once their source has yielded again, so they are tested without `follow`. */
+const finiteWays: [string, Way][] = [
+  ['pipeline(generator(consumer), …)', (consumer, warehouse) => pipeline(toValues(consumer), warehouse.writable())],
+  [
+    'pipeline(consumer, web stream)',
+    (consumer, warehouse) => {
+      const write = ({ value }: LogRecord<number>) => warehouse.take(value)
+      return pipeline(consumer, new WritableStream({ write }, { highWaterMark: 8 }))
+    },
+  ],
+  [
+    'Readable.from(generator(consumer))',
+    (consumer, warehouse) => pipeline(Readable.from(toValues(consumer)), warehouse.writable()),
   ],
 ]
 
@@ -115,6 +151,12 @@ describe('a record that fails in a Node stream', () => {
     expect(await nextAfter(topic, way, COUNT, { follow: false, checkpoint: 'manual' })).toBe(undefined)
   })
 
+  test.each(finiteWays)('is redelivered along with all uncommitted records: %s', async (_name, way) => {
+    const topic = await orders()
+    expect(await nextAfter(topic, way, 25, { follow: false })).toBe(0)
+    expect(await nextAfter(topic, way, COUNT, { follow: false })).toBe(undefined)
+  })
+
   test('is redelivered with all records since the last commit, no matter how many records a transform stream has buffered', async () => {
     const topic = await orders()
     const collected: number[] = []
@@ -145,6 +187,69 @@ describe('a record that fails in a Node stream', () => {
     }
     expect(taken).toEqual(Array.from({ length: COUNT }, (_none, order) => order))
     await consumer.close()
+  })
+})
+
+test('after pipelines with generators, a loop on the same consumer commits by itself again', async () => {
+  const topic = await orders()
+  const consumer = topic.consumer('g', { follow: false })
+  for (const refused of [3, 20])
+    await expect(pipeline(consumer, toValues, new Warehouse(refused).writable())).rejects.toThrow('is refused')
+  const warehouse = new Warehouse(30)
+  await expect(warehouse.takeAll(consumer)).rejects.toThrow('is refused')
+  await consumer.close()
+  expect([warehouse.taken.length, (await topic.describeGroup('g')).lag]).toEqual([30, COUNT - 30])
+})
+
+test('a loop that begins in the callback of an unrelated stream commits by itself', async () => {
+  const topic = await orders()
+  const consumer = topic.consumer('g', { follow: false })
+  await new Promise((resolve) => Readable.from([0]).on('data', () => resolve(new Warehouse(COUNT).takeAll(consumer))))
+  await consumer.close()
+  expect((await topic.describeGroup('g')).lag).toBe(0)
+})
+
+describe('a consumer has one reader at a time', () => {
+  const REFUSED = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('already taking') }
+  const seconds: [string, (consumer: Consumer<number>) => Promise<unknown>][] = [
+    ['loop', (consumer) => new Warehouse(COUNT).takeAll(consumer)],
+    ['read', (consumer) => consumer.read()],
+    ['each', (consumer) => consumer.each(() => {})],
+    ['eachBatch', (consumer) => consumer.eachBatch(() => {})],
+    ['pipeline', (consumer) => pipeline(consumer, new Warehouse(COUNT).writable())],
+  ]
+
+  test.each(seconds)("so a second %s does not commit a loop's failing record", async (_name, second) => {
+    const topic = await orders()
+    const consumer = topic.consumer('g', { follow: false })
+    for await (const { value } of consumer) {
+      if (value < 2) continue
+      await expect(second(consumer)).rejects.toMatchObject(REFUSED)
+      break
+    }
+    await consumer.close()
+    expect((await topic.describeGroup('g')).lag).toBe(COUNT - 2)
+  })
+
+  test('so a read and a call of next are refused while another waits', async () => {
+    await using consumer = (await orders()).consumer('g')
+    const reading = consumer.read(1)
+    await expect(consumer.read(1)).rejects.toMatchObject(REFUSED)
+    expect(await reading).toMatchObject([{ value: 0 }])
+    const records = consumer[Symbol.asyncIterator]()
+    const next = records.next()
+    await expect(records.next()).rejects.toMatchObject(REFUSED)
+    expect(await next).toMatchObject({ value: { value: 1 } })
+  })
+
+  test('and a loop that is left while it waits takes no further record', async () => {
+    const topic = await orders()
+    await using consumer = topic.consumer('g', { from: 'end' })
+    const records = consumer[Symbol.asyncIterator]()
+    const next = records.next()
+    await records.return!()
+    await topic.append(COUNT)
+    expect([await next, await consumer.read({ wait: true })]).toMatchObject([{ done: true }, [{ value: COUNT }]])
   })
 })
 
@@ -191,7 +296,7 @@ test('a pipeline over a consumer leaves no listeners behind, however it ends', a
   const orders = ['a', 'b'].map((value) => ({ value }) as LogRecord<string>)
   for (const refused of [undefined, 'a', 'b']) {
     const left = [...orders]
-    const stream = new ConsumerStream<string>({ take: async () => left.shift(), end: () => {} })
+    const stream = new ConsumerStream<string>({ begin: () => () => {}, take: async () => left.shift(), end: () => {} })
     const writable = new Writable({
       objectMode: true,
       write: ({ value }, _encoding, done) => done(value === refused ? new Error('refused') : null),

@@ -48,7 +48,12 @@ export class ConsumerFetch<Value> {
       if (!wait && (records.length > 0 || this.#options.follow)) return records
       return this.#waitFor(wait, signal, async () => nonEmpty(await take()))
     }
-    return (await unlessAbortedBefore(() => isTaken, signal, read())) ?? []
+    const endReading = this.#calls.beginReading(signal)
+    try {
+      return (await unlessAbortedBefore(() => isTaken, signal, read())) ?? []
+    } finally {
+      endReading()
+    }
   }
 
   /** See `StreamedRecords.take`. */
@@ -75,12 +80,12 @@ export class ConsumerFetch<Value> {
     return value && Promise.resolve<IteratorYieldResult<LogRecord<Value>>>({ done: false, value })
   }
 
-  async next(): Promise<IteratorResult<LogRecord<Value>, undefined>> {
-    const value = await this.#waitFor(this.#options.follow, undefined, async () => {
+  /** The slow path of `for await`. Resolves to undefined at the end. */
+  next(signal: AbortSignal): Promise<LogRecord<Value> | undefined> {
+    return this.#waitFor(this.#options.follow, signal, async () => {
       await this.#settle()
       return this.#session.held.take()
     })
-    return value === undefined ? { done: true, value } : { done: false, value }
   }
 
   /**

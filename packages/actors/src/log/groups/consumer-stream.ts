@@ -8,6 +8,8 @@ import type { LogRecord } from '../read/batch.js'
 
 /** The consumer's side of a `ConsumerStream`. */
 export interface StreamedRecords<Value> {
+  /** See `ConsumerCalls.beginReading`. */
+  begin: (signal: AbortSignal) => () => void
   /**
    * Returns a copy of the next record, or undefined at the end. Marks the previous record as handled, unless it is passing through further
    * streams (`isStreamed`).
@@ -30,13 +32,23 @@ export class ConsumerStream<Value> extends EventEmitter {
   }
 
   override on(event: string, listener: (...given: unknown[]) => void): this {
-    if (event !== 'data' && event !== 'readable') return super.on(event, listener)
-    throw noEvents()
+    if (event === 'data' || event === 'readable') throw noEvents()
+    if (event === 'finish') this.#begin()
+    return super.on(event, listener)
+  }
+
+  /** Set while the consumer is the source of a pipeline, which listens to `'finish'` on each of its streams. Aborts when the pipeline ends. */
+  get pipelineSignal(): AbortSignal | undefined {
+    return this.listenerCount('finish') > 0 ? this.#abort.signal : undefined
+  }
+
+  #begin(): void {
+    if (this.destroyed) this.#abort = new AbortController()
+    this.destroyed = false
   }
 
   pipe<Destination extends Writable>(destination: Destination): Destination {
-    this.destroyed = false
-    this.#abort = new AbortController()
+    this.#begin()
     void this.#writeAll(destination, this.#abort.signal)
     return destination
   }
@@ -53,20 +65,29 @@ export class ConsumerStream<Value> extends EventEmitter {
   }
 
   async #writeAll(destination: Writable, signal: AbortSignal): Promise<void> {
-    // If the destination is also readable, such as a transform, accepting a record does not mean that the record has been handled.
-    const isStreamed = 'readableLength' in destination
     try {
-      for (;;) {
-        const record = await this.#records.take(isStreamed, signal)
-        if (record === undefined) break
-        await written(destination, record)
-      }
+      await this.#writeRecords(destination, signal)
       if (signal.aborted) return
       this.emit('end')
       // Remove the listeners, which would otherwise accumulate because this emitter outlives the pipeline.
       this.removeAllListeners()
     } catch (error) {
       if (!signal.aborted) this.emit('error', error)
+    }
+  }
+
+  async #writeRecords(destination: Writable, signal: AbortSignal): Promise<void> {
+    // If the destination is also readable, such as a transform, accepting a record does not mean that the record has been handled.
+    const isStreamed = 'readableLength' in destination
+    const endReading = this.#records.begin(signal)
+    try {
+      for (;;) {
+        const record = await this.#records.take(isStreamed, signal)
+        if (record === undefined) return
+        await written(destination, record)
+      }
+    } finally {
+      endReading()
     }
   }
 }
