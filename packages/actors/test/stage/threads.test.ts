@@ -39,6 +39,13 @@ async function lettersOf(walrus: Walrus): Promise<string[]> {
     .sort()
 }
 
+test('a transform that returns its output fails, and commits no input', async () => {
+  const { topic, url } = await open('export default ({ value }) => value', 4)
+  const running = topic.consumer('g', ONCE).transform(url, { threads: 1, deadLetters: 'dead' })
+  await expectRefusal(running, 'INVALID_ARGUMENT', { field: 'handle' })
+  expect((await topic.describeGroup('g')).lag).toBe(4)
+})
+
 test('each thread has its own partitions, and calls onStart with the args and onStop', async () => {
   const { topic, url, notes, threads } = await open(`
     import { threadId } from 'node:worker_threads'

@@ -179,14 +179,14 @@ describe('consumer.transform', () => {
     expect(() => append!(invoices, 1)).toThrow(reason === 'close' ? /aborted/ : /HANDLER_TIMEOUT/)
   })
 
-  test('refuses a generator, and warns if a handler returns its output', async () => {
+  test('refuses a generator, and a handler that returns its output', async () => {
     const orders = await fill(await emptyLog(), 'orders', 3)
     const generating = orders.consumer('a').transform(async function* () {})
     await expect(generating).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'handle' })
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    await orders.consumer('b', { follow: false }).transform(({ value }) => ({ value }))
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('ignores'), { code: 'WALRUS_OPTIONS' }]])
+    const options = { retryMs: [0], deadLetters: 'dead' }
+    const returning = orders.consumer('b', { follow: false }).transform(({ value }) => ({ value }), options)
+    await expect(returning).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'handle' })
+    expect(await orders.describeGroup('b')).toMatchObject({ lag: 3 })
   })
 
   test('after an error, the next consumer continues at the failed record', async () => {
