@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
+import { until } from '../../../core/test/support/waiting.js'
 import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
+import { program } from '../system/program.js'
 import { collectWarnings } from '../transaction/support.js'
 
 const MIB = 1024 * 1024
@@ -27,4 +29,18 @@ test('stuck consumers in several threads share an eighth of the memory limit, an
   await expect.poll(async () => (await topic.describeGroup('first')).members).toEqual([])
   const third = await stuck('third')
   await expect.poll(async () => (await second.heldMib()) + (await third.heldMib())).toBeGreaterThanOrEqual(4)
+})
+
+test("a stuck consumer holds no more than a quarter of its thread's heap limit", async () => {
+  collectWarnings()
+  const walrus = await openLog(temporaryDirectory())
+  const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
+  await Promise.all(Array.from({ length: 1500 }, () => topic.append('x'.repeat(RECORD_BYTES))))
+  const url = program({ 'down.js': "export default () => Promise.reject(new Error('down'))" })('down.js')
+  const consumer = topic.consumer('g')
+  const options = { threads: 1, parallel: 8, retryMs: [3_600_000], resourceLimits: { maxOldGenerationSizeMb: 64 } }
+  const running = consumer.each(url, options)
+  await until(() => consumer.stats().fullPartitions.length === 2 || consumer.stats().waiting === 1500)
+  expect(consumer.stats().waiting * RECORD_BYTES).toBeLessThan(16 * MIB)
+  await Promise.all([consumer.close(), running])
 })

@@ -1,6 +1,7 @@
 // Adds up what the consumers of a process have prefetched. Each thread publishes its sum in its client slot of each log, so the sum of a thread
 // that dies vanishes with its slot.
 
+import { resourceLimits } from 'node:worker_threads'
 import { usableMemoryBytes } from '@walrus-log/core'
 import {
   CLIENT_BUFFERED_KIB_AT,
@@ -16,6 +17,8 @@ import type { LogClient } from '../../client/log-client.js'
 
 /** The part of the memory limit that records may take. Until they are copied out of their batches, they can pin as much again. */
 const MEMORY_SHARE = 1 / 8
+/** The part of a thread's heap that its consumers' records may take. The rest is for the handlers, and for the garbage collector. */
+const HEAP_SHARE = 1 / 4
 
 interface Usage {
   bytes: number
@@ -24,7 +27,17 @@ interface Usage {
 
 /** The consumers of this thread. */
 const logs = new Map<LogClient, Set<ConsumerBuffers>>()
-let bytesMax: number | undefined
+let limits: { processBytes: number; threadBytes: number } | undefined
+
+function readLimits(): NonNullable<typeof limits> {
+  const processBytes = MEMORY_SHARE * usableMemoryBytes()
+  // V8's figure follows `--max-old-space-size`, but also includes the young generation, which can be larger than a thread's old one.
+  const heapBytes = Math.min(
+    process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit,
+    (resourceLimits.maxOldGenerationSizeMb ?? Number.POSITIVE_INFINITY) * 2 ** 20,
+  )
+  return { processBytes, threadBytes: Math.min(processBytes, HEAP_SHARE * heapBytes) }
+}
 
 /** One consumer's access to the budget. */
 export class ConsumerBuffers {
@@ -33,8 +46,8 @@ export class ConsumerBuffers {
   #own: Usage = { bytes: 0, partitions: 0 }
 
   constructor(client: LogClient) {
-    bytesMax ??= MEMORY_SHARE * usableMemoryBytes()
-    this.bytesMax = bytesMax
+    limits ??= readLimits()
+    this.bytesMax = limits.threadBytes
     this.#client = client
   }
 
@@ -51,14 +64,22 @@ export class ConsumerBuffers {
     if (consumers.size === 0) logs.delete(this.#client)
   }
 
-  /** See `ProcessBuffers.share`. Covers the logs of which this thread has a consumer. */
+  /**
+   * See `ProcessBuffers.share`. Covers the logs of which this thread has a consumer. The thread's budget and the process's both apply, so this
+   * returns the usage of the fuller one, as a part of `bytesMax`.
+   */
   share(own: Usage): Usage {
     this.#own = own
     const consumers = logs.get(this.#client)
     if (!consumers?.has(this)) return own
     this.#publish(consumers)
     const all = { bytes: 0, partitions: 0 }
-    for (const { memory } of logs.keys()) {
+    const thread = { bytes: 0, partitions: 0 }
+    for (const [{ memory }, ofLog] of logs) {
+      for (const consumer of ofLog) {
+        thread.bytes += consumer.#own.bytes
+        thread.partitions += consumer.#own.partitions
+      }
       const { words, clientsUsed } = memory
       for (let client = 0; client < clientsUsed; client++) {
         const at = clientAt(client)
@@ -68,7 +89,11 @@ export class ConsumerBuffers {
         all.partitions += Atomics.load(words, at + CLIENT_BUFFERED_PARTITIONS_AT)
       }
     }
-    return all
+    const scale = this.bytesMax / limits!.processBytes
+    return {
+      bytes: Math.max(thread.bytes, scale * all.bytes),
+      partitions: Math.max(thread.partitions, scale * all.partitions),
+    }
   }
 
   #publish(consumers: Set<ConsumerBuffers>): void {
