@@ -12,7 +12,14 @@ import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { giveToFileOwner, hasUnreliableLocks, SHARED_FOLDER, systemErrorCode, WalrusError } from '@walrus-log/core'
+import {
+  FILE_MODE,
+  giveToFileOwner,
+  hasUnreliableLocks,
+  SHARED_FOLDER,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
 
 /** How often an owner checks its files. */
 const CHECK_MS = 1000
@@ -88,7 +95,7 @@ export class OwnerMark {
 function maybeWrite(file: string, text: string): boolean {
   let descriptor: number | undefined
   try {
-    descriptor = fs.openSync(file, fs.constants.O_WRONLY | fs.constants.O_CREAT)
+    descriptor = fs.openSync(file, fs.constants.O_WRONLY | fs.constants.O_CREAT, FILE_MODE)
     giveToFileOwner(file)
     fs.writeSync(descriptor, text, 0)
     fs.ftruncateSync(descriptor, text.length)

@@ -1,5 +1,5 @@
 import fs from 'node:fs'
-import { fileIdOf, giveToFileOwner, systemErrorCode, tryLockFile } from '@walrus-log/core'
+import { FILE_MODE, fileIdOf, giveToFileOwner, systemErrorCode, tryLockFile } from '@walrus-log/core'
 
 const WHOLE_FILE = { start: 0, length: 0 }
 
@@ -28,7 +28,10 @@ export class SharedFileLock {
     this.#release()
     if (file === undefined) return
     try {
-      this.#held = { descriptor: fs.openSync(file, fs.constants.O_RDONLY | fs.constants.O_CREAT), id: fileIdOf(file) }
+      this.#held = {
+        descriptor: fs.openSync(file, fs.constants.O_RDONLY | fs.constants.O_CREAT, FILE_MODE),
+        id: fileIdOf(file),
+      }
       giveToFileOwner(file)
       if (!tryLockFile(this.#held.descriptor, WHOLE_FILE)) this.#release()
     } catch {

@@ -5,7 +5,7 @@ import fs from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
-import { giveToFileOwner, LOCK_FILE, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { FILE_MODE, giveToFileOwner, LOCK_FILE, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { SOCKET_FILE, type Transport } from './transport.js'
 
 /** The longest path of a socket that both Linux and macOS accept. */
@@ -59,7 +59,7 @@ async function listenWithSpare(...given: Parameters<Transport['listen']>): Promi
   try {
     if (fs.statfsSync(folder).type !== XFS) return server
     const bytes = fs.statSync(spare, { throwIfNoEntry: false })?.size ?? 0
-    if (bytes < SPARE_BYTES) fs.appendFileSync(spare, Buffer.alloc(SPARE_BYTES - bytes))
+    if (bytes < SPARE_BYTES) fs.appendFileSync(spare, Buffer.alloc(SPARE_BYTES - bytes), { mode: FILE_MODE })
     giveToFileOwner(spare)
   } catch {
     // The next owner tries again.

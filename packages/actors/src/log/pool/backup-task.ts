@@ -20,6 +20,7 @@ import {
 import { entryUrl } from '../../runtime/entries.js'
 import { performance } from '../../runtime/timers.js'
 import { loadFileSystem } from '../common/file-system.js'
+import { restrictBackup } from './backup-access.js'
 
 /** A module whose default export is called with `data` and a `BackupRun`. */
 export interface BackupTask {
@@ -67,6 +68,7 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
       (needsClusterBackup(fs, directory) || (isTiered(fs, directory) && !isNodeStopped(directory)))
     requireNoNodeFolder(fs, target)
     fs.makeDirectory(target)
+    if (task === undefined) restrictBackup(directory, target)
     const lock = lockDirectory(target)
     try {
       // The earlier backup, whose segments this one keeps, may itself be a copy.

@@ -1,6 +1,6 @@
 import { promises as files } from 'node:fs'
 import path from 'node:path'
-import { isLockHeld, STATS_FILE, systemErrorCode } from '@walrus-log/core'
+import { FILE_MODE, isLockHeld, STATS_FILE, systemErrorCode } from '@walrus-log/core'
 import { LANE_HEAD_AT, LANE_RING_BYTES_AT, LANE_TAIL_AT, laneAt } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
 import { clearInterval, setInterval } from '../../../runtime/timers.js'
@@ -77,7 +77,7 @@ export class StatsPublisher {
   /** Replaces the file atomically, so that no reader sees half of it. Nothing depends on the file, so it is not synced. */
   async #write(text: string): Promise<void> {
     try {
-      await files.writeFile(`${this.#file}.tmp`, text)
+      await files.writeFile(`${this.#file}.tmp`, text, { mode: FILE_MODE })
       await files.rename(`${this.#file}.tmp`, this.#file)
       this.#hasFailed = false
     } catch (error) {
