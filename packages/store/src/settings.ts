@@ -3,6 +3,7 @@
 import { createSecretKey, type KeyObject, randomUUID } from 'node:crypto'
 import { isIP } from 'node:net'
 import { shown, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
+import { type ProxyVariables, proxyOfThisThread } from './proxy.js'
 import { newRequestCounters, type RequestCounters } from './request-counts.js'
 
 export interface S3Credentials {
@@ -30,6 +31,8 @@ export interface StoreSettings {
   readonly keys: KeyObject | undefined
   /** Set if the credentials are a function. The thread that owns the function must call `serveCredentials`. */
   readonly credentialsChannel: string | undefined
+  /** See `proxyOf`. A proxy's URL may contain a password. */
+  readonly proxy: KeyObject | undefined
   readonly everyMs: number
   readonly graceMs: number
   readonly leaseMs: number
@@ -55,6 +58,8 @@ const OPTIONS = [
   'encryption',
   'kmsKeyId',
 ]
+/** See `withThisProxy`. */
+const PROXY_KEY = 'proxy of the opening thread'
 const ADDRESSINGS = ['path', 'virtual'] as const
 const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const
 /** Text that is safe in an HTTP header. */
@@ -85,6 +90,7 @@ export function storeSettings(option: unknown, env: Environment = process.env): 
   const place = parseUrl(options['url'])
   const endpoint = checkEndpoint(given('endpoint', 'AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'))
   const encryption = checkChoice(given('encryption', 'WALRUS_STORE_ENCRYPTION'), ENCRYPTIONS)
+  const proxy = options[PROXY_KEY] ?? proxyOfThisThread()
   return Object.freeze({
     ...place,
     endpoint,
@@ -94,6 +100,7 @@ export function storeSettings(option: unknown, env: Environment = process.env): 
     credentialsChannel: isProvided ? `walrus-credentials-${randomUUID()}` : undefined,
     region: checkRegion(given('region', 'AWS_REGION', 'AWS_DEFAULT_REGION')),
     keys: credentials && createSecretKey(JSON.stringify(credentials), 'utf8'),
+    proxy: proxy === undefined ? undefined : createSecretKey(JSON.stringify(proxy), 'utf8'),
     everyMs: checkMs(given('everyMs'), HOUR_MS) ?? EVERY_MS_DEFAULT,
     graceMs: checkMs(given('graceMs'), GRACE_MS_MAX) ?? GRACE_MS_DEFAULT,
     leaseMs: checkMs(given('leaseMs'), HOUR_MS) ?? LEASE_MS_DEFAULT,
@@ -104,6 +111,17 @@ export function storeSettings(option: unknown, env: Environment = process.env): 
 
 export function credentialsOf({ keys }: Pick<StoreSettings, 'keys'>): S3Credentials | undefined {
   return keys && (JSON.parse(keys.export().toString()) as S3Credentials)
+}
+
+export function proxyOf({ proxy }: Pick<StoreSettings, 'proxy'>): ProxyVariables | undefined {
+  return proxy && (JSON.parse(proxy.export().toString()) as ProxyVariables)
+}
+
+/** Adds this thread's proxy to a valid option, because a shared log builds its settings in another thread. */
+export function withThisProxy<Option extends object>(option: string | Option): string | Option {
+  const proxy = proxyOfThisThread()
+  if (proxy === undefined) return option
+  return { ...(typeof option === 'string' ? { url: option } : option), [PROXY_KEY]: proxy } as Option
 }
 
 /** The prefix is taken literally, as in the AWS CLI: `%` is not an escape character. */
@@ -222,7 +240,7 @@ function checkKeys(id: Given, secret: Given, token: Given): S3Credentials {
 }
 
 function requireKnown(options: object): void {
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name) && name !== PROXY_KEY)
   if (unknown === undefined) return
   const which = /^[a-z][a-zA-Z]{0,19}$/.test(unknown) ? `store.${unknown}` : 'of that name in store'
   throw invalid(`there is no option ${which}; the options are ${OPTIONS.join(', ')}`)

@@ -45,6 +45,11 @@ export function requireRestored(directory: string, note: StoreNote): void {
   )
 }
 
+export const notMirroredError = (directory: string, note: StoreNote): WalrusError =>
+  invalid(
+    `${directory} is mirrored to ${logUrl(note)}; open it with the option store: '${note.url}', or with offline: true if new records need not reach the bucket yet`,
+  )
+
 /** Checks a log that is opened for writing without a store. Its appends are uploaded when it is next opened with the store. */
 export function requireNoStoreNeeded(fs: FileSystem, directory: string, note: StoreNote): void {
   requireRestored(directory, note)

@@ -2,19 +2,23 @@
 
 import { randomUUID } from 'node:crypto'
 import type { OpenStore, StoreRequest } from '@walrus-log/actors/internal/log/store/store.js'
+import type { StoreOptions } from '@walrus-log/actors/internal/log/store/store-options.js'
 import type { startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
-import { assert, processWarning } from '@walrus-log/core'
+import { assert, requireNetPermission } from '@walrus-log/core'
 import { ColdReads } from '../cold/index.js'
 import { innerFileSystem } from '../cold/inner-file-system.js'
 import { requestCounts } from '../request-counts.js'
 import { serveCredentials } from '../s3/credentials-channel.js'
-import { type StoreSettings, storeSettings } from '../settings.js'
-import { requireNoStoreNeeded, requireRestored } from './local-log.js'
-import { inNamespace, logUrl, optionOf, placeOf, readStoreNote } from './store-note.js'
+import { type StoreSettings, storeSettings, withThisProxy } from '../settings.js'
+import { notMirroredError, requireNoStoreNeeded, requireRestored } from './local-log.js'
+import { inNamespace, optionOf, placeOf, readStoreNote } from './store-note.js'
 import { StoreThread } from './thread-client.js'
 
-/** Throws `INVALID_ARGUMENT`. */
-export const checkStoreOption = (store: unknown): void => void storeSettings(store)
+/** See `StoreModule.checkStoreOption`. */
+export function checkStoreOption(store: string | StoreOptions): string | StoreOptions {
+  storeSettings(store)
+  return withThisProxy(store)
+}
 
 /** A simulation passes its own `starter`. */
 export async function openStore(request: StoreRequest, starter?: typeof startThread): Promise<OpenStore | undefined> {
@@ -42,18 +46,16 @@ export async function openStore(request: StoreRequest, starter?: typeof startThr
 
 /** A directory that is opened read-only, or without its store, needs no store thread. */
 async function openLocal(request: StoreRequest): Promise<OpenStore | undefined> {
-  const { store, directory, namespace, fileSystem, newLink } = request
+  const { store, directory, namespace, fileSystem, newLink, isOffline } = request
   const fs = await innerFileSystem(fileSystem)
   const note = readStoreNote(fs, directory)
   if (note !== undefined && newLink !== undefined) {
     requireNoStoreNeeded(fs, directory, note)
-    processWarning(
-      `${directory} is opened without its store, so nothing is mirrored to ${logUrl(note)}; open it with the option store: '${note.url}'. If a power failure has lost stored records, or another host takes over, opening it with the store moves the directory aside, including everything appended until then`,
-      'WALRUS_NOT_MIRRORED',
-    )
+    if (!isOffline) throw notMirroredError(directory, note)
   } else if (note !== undefined) requireRestored(directory, note)
   const option = store ?? (note && optionOf(note))
   if (newLink !== undefined || option === undefined) return undefined
+  requireNetPermission('a mirrored log', 'store')
   const settings = inNamespace(storeSettings(option), note?.namespace ?? namespace)
   return storeOf(settings, request, undefined, serveCredentials(settings, option))
 }

@@ -4,6 +4,7 @@ import http, { type ClientRequest, type IncomingHttpHeaders, type IncomingMessag
 import https from 'node:https'
 import { urlToHttpOptions } from 'node:url'
 import { whenAborted } from '@walrus-log/core'
+import type { ProxyVariables } from '../proxy.js'
 import { diagnoseSocket } from './diagnosis.js'
 
 export interface ResponseHead {
@@ -46,10 +47,15 @@ export class ConnectionPool {
   readonly #client: typeof http | typeof https
   readonly #options: http.RequestOptions & { agent: http.Agent }
 
-  constructor(url: URL) {
+  constructor(url: URL, proxyEnv?: ProxyVariables) {
     this.#client = url.protocol === 'https:' ? https : http
     const { hostname, port } = urlToHttpOptions(url)
-    const agent = new this.#client.Agent({ keepAlive: true, timeout: IDLE_MS_MAX, maxFreeSockets: IDLE_SOCKETS_MAX })
+    const agent = new this.#client.Agent({
+      keepAlive: true,
+      timeout: IDLE_MS_MAX,
+      maxFreeSockets: IDLE_SOCKETS_MAX,
+      proxyEnv,
+    })
     this.#options = { hostname, port, agent }
   }
 

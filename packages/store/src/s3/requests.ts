@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs, TimeLimit, unlessAborted, WalrusError, whenAborted } from '@walrus-log/core'
 import aws4 from 'aws4'
 import { countRequest, type StoreMethod } from '../request-counts.js'
-import { credentialsOf, type S3Credentials, type StoreSettings } from '../settings.js'
+import { credentialsOf, proxyOf, type S3Credentials, type StoreSettings } from '../settings.js'
 import { storeError } from '../store-faults.js'
 import { bucketUrl } from './address.js'
 import { channelProvider } from './credentials-channel.js'
@@ -62,7 +62,7 @@ export class Requests {
     this.#credentials = keys
       ? { get: async () => keys, refused: () => {} }
       : new RoleCredentials(provider ?? (channel ? channelProvider(channel, timeoutMs) : amazonProvider(region)))
-    this.#connections = new ConnectionPool(this.#url)
+    this.#connections = new ConnectionPool(this.#url, proxyOf(settings))
   }
 
   async send<Result>(request: S3Request<Result>): Promise<Result> {

@@ -13,8 +13,8 @@ import type { StoreOptions } from './store-options.js'
 
 /** The exports of the store's package. */
 export interface StoreModule {
-  /** Throws `INVALID_ARGUMENT`. Called before any directory is created. */
-  checkStoreOption(store: string | StoreOptions): void
+  /** Throws `INVALID_ARGUMENT`. Called before any directory is created. Returns the option for use in any thread. */
+  checkStoreOption(store: string | StoreOptions): string | StoreOptions
   /** A private directory for a log that was opened by its URL. The namespace's directory is created in it. */
   scratchDirectory(): Promise<ScratchDirectory>
   /** Restores, takes over or follows the log. Resolves to undefined only if no store was given, and the directory needs none. */
@@ -37,6 +37,8 @@ export interface StoreRequest {
   directory: string
   /** The log's namespace. */
   namespace: string
+  /** The `offline` option. */
+  isOffline?: boolean | undefined
   /** The directory is in a `ScratchDirectory`. */
   isScratch: boolean
   /** The time left of the `lockWaitMs` option. It limits the wait for another host's lease. */

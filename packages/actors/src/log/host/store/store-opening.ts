@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { STORE_NOTE } from '@walrus-log/core'
+import { requireNetPermission, WalrusError, STORE_NOTE } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
 import type { StoreEvent } from '../../common/events.js'
 import type { LinkPlace, OpenStore, ScratchDirectory } from '../../store/store.js'
@@ -19,15 +19,20 @@ export interface LogLocation {
 /** Validates the store options before any directory is created. `given` is a path or a URL. */
 export async function locateLog(given: string, options: FilledLogOptions): Promise<LogLocation> {
   const isScratch = isUrl(given)
-  const store = isScratch ? storeAt(given, options.store) : options.store
-  if (store === undefined) {
+  const named = isScratch ? storeAt(given, options.store) : options.store
+  if (named === undefined) {
     if (options.durability === 'store' && !options.readOnly)
       throw storeRequiredError("durability 'store'", 'durability')
     return { root: given, options, scratch: undefined }
   }
+  if (options.offline) {
+    const message = 'an offline log is opened by its directory, and without the option store; leave one of them out'
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'offline' })
+  }
+  requireNetPermission('an object store', 'store')
   const module = await loadStore()
-  module.checkStoreOption(store)
-  if (!isScratch) return { root: given, options, scratch: undefined }
+  const store = module.checkStoreOption(named)
+  if (!isScratch) return { root: given, options: { ...options, store }, scratch: undefined }
   const scratch = await module.scratchDirectory()
   const durability = options.durability === 'disk' ? 'store' : options.durability
   return { root: scratch.root, options: { ...options, store, durability }, scratch }
@@ -48,11 +53,12 @@ interface Writing {
 
 /** Opens the object store that is specified in the options, or in the directory's store note. */
 export async function openStore(location: LogLocation, writing?: Writing): Promise<OpenStore | undefined> {
-  const { store, namespace, fileSystem, onEvent, owned } = location.options
+  const { store, offline, namespace, fileSystem, onEvent, owned } = location.options
   return (await loadStore()).openStore({
     store,
     directory: directoryOf(location),
     namespace,
+    isOffline: offline,
     isScratch: location.scratch !== undefined,
     lockWaitMs: writing?.lockWaitMs ?? 0,
     resumption: owned?.resumption,
