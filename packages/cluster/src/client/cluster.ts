@@ -1,6 +1,13 @@
 import { ActorSystem, defineActor, inTraceOf, Walrus } from '@walrus-log/actors'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
-import { FailureWarnings, isWalrusError, unlessAborted } from '@walrus-log/core'
+import {
+  FailureWarnings,
+  isWalrusError,
+  requireFilePermissions,
+  requireFolderPermission,
+  requireNetPermission,
+  unlessAborted,
+} from '@walrus-log/core'
 import { isWildcard, nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Address } from '../net/wire/messages.js'
@@ -32,6 +39,9 @@ export const Cluster = {
   async join(options: JoinOptions = {}): Promise<JoinedCluster> {
     const { connect: connecting, settings, onLog = warnings(settings.nodeId) } = fillJoinOptions(options, process.env)
     connecting.signal?.throwIfAborted()
+    requireNetPermission('a node', 'options')
+    requireFolderPermission(settings.dataDir, 'write', 'dataDir')
+    requireFilePermissions(settings, ['secretFile', 'tlsCert', 'tlsKey', 'tlsClientCa'])
     // Validate the actor options before the node writes anything.
     await (await ActorSystem.start(connecting.actors)).close()
     const system = (await ActorSystem.startInternal({ polling: false })).ref()
@@ -90,6 +100,7 @@ async function connect(
   plainAllowed?: Int32Array,
 ): Promise<Walrus> {
   signal?.throwIfAborted()
+  requireFilePermissions(credentials, ['tokenFile', 'secretFile'])
   const module = entryUrl('cluster-destination').href
   const data: DestinationData = { seeds, timeoutMs, identity: new ClusterIdentity().memory, credentials, plainAllowed }
   const walrus = await Walrus.open(undefined, {

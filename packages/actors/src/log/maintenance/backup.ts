@@ -2,6 +2,10 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { MessageChannel } from 'node:worker_threads'
 import {
+  isNodeFolder,
+  NodeFileSystem,
+  requireFolderPermission,
+  requireNetPermission,
   type BackupProgress,
   type BackupReport,
   checkOptions,
@@ -67,6 +71,9 @@ export async function runBackup(
     const message = "a cluster's backup is always complete; omit partial, or back up a node's folder"
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partial' })
   }
+  requireFolderPermission(place, 'write', 'target')
+  if (isLocal && !partial && isNodeFolder(new NodeFileSystem(), directory))
+    requireNetPermission("the backup of a node's folder", 'target')
   if (isLocal && !path.relative(withoutLinks(directory), withoutLinks(place)).startsWith('..')) {
     throw new WalrusError('INVALID_ARGUMENT', `${target} is the log itself, or in it; back up to another directory`, {
       field: 'target',
