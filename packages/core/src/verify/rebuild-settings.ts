@@ -66,7 +66,7 @@ function createdMsOfCursors({ fs, directory, topic }: LostSettings): number[] {
   const [{ directory: folder, readable }] = viewTopic(fs, directory, CURSOR_TOPIC, true).partitions
   const table = new CursorTable()
   readCursorLog(fs, folder, { from: undefined, end: readable.offset, skip: true }, table)
-  const own = table.entries().filter((entry) => entry.topic === topic)
+  const own = [...table.entries()].filter((entry) => entry.topic === topic)
   return [...new Set(own.map(({ createdMs }) => createdMs))].sort((left, right) => right - left)
 }
 
