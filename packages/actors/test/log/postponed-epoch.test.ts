@@ -6,7 +6,7 @@ import { loadHistory, NodeFileSystem, saveHistory, type TopicHistory } from '@wa
 import { describe, expect, test } from 'vitest'
 import type { Topic, TopicOptions } from '#actors/index.js'
 import { Faults } from './faults.js'
-import { errorOf, openInlineLog, openLog, temporaryDirectory } from './fixture.js'
+import { errorOf, openInlineLog, openLog, temporaryDirectory, workerUrl } from './fixture.js'
 import { MovableLog } from './movable-log.js'
 
 const disk = new NodeFileSystem()
@@ -93,6 +93,29 @@ describe("an opening's epoch", () => {
     expect([faults.fired, offsetsOf(directory)]).toEqual([1, [0, 1]])
   })
 })
+
+test.each([1, 3])(
+  'on a full disk, %i partitions open and can be trimmed, but take no record before their epoch',
+  async (partitions) => {
+    const directory = await written({ partitions, durability: 'os' })
+    const full = path.join(directory, 'full')
+    fs.writeFileSync(full, '')
+    const walrus = await openLog(directory, { fileSystem: workerUrl('full-for-history') })
+    const orders = await walrus.topic('orders')
+    await orders.trim({ before: 1, partition: 0 })
+    await orders.alter({ partitions: partitions + 1 })
+    const producers = Array.from({ length: partitions + 1 }, (_, partition) => orders.producer({ partition }))
+    for (const producer of producers)
+      expect(await errorOf(producer.append('refused'))).toMatchObject({ code: 'DISK_FULL' })
+    expect(offsetsOf(directory)).toBeUndefined()
+
+    fs.rmSync(full)
+    await producers.at(-1)!.append('second')
+    expect(offsetsOf(directory)).toEqual([0, 1])
+    await Promise.all(producers.map((producer) => producer.append('third')))
+    expect(offsetsOf(directory)).toEqual([0, 1])
+  },
+)
 
 test('a change of settings makes the next opening sync their folder, because a kill may have interrupted it', async () => {
   const [directory, faults] = [await written(), new Faults()]
