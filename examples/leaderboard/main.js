@@ -52,10 +52,11 @@ try {
     process.once('SIGINT', resolve).once('SIGTERM', resolve)
     if (options.seconds !== undefined) setTimeout(resolve, Number(options.seconds) * 1000)
   })
-  const game = setInterval(() => {
+  const game = setInterval(async () => {
     const luck = Math.random()
     const player = PLAYERS[Math.floor(luck * luck * PLAYERS.length)]
-    producer.send({ player, points: Math.ceil(Math.random() * 100) }, { key: player })
+    const score = { player, points: Math.ceil(Math.random() * 100) }
+    while (!producer.send(score, { key: player })) await producer.ready()
   }, SCORE_EVERY_MS)
   await end
   clearInterval(game)

@@ -1,4 +1,4 @@
-// A pipeline whose stages are child actors. It also appends each work item to the log.
+// A pipeline whose stages are child actors. It also appends the work items to the log, as far as there is room.
 import { defineActor } from 'walrus-log'
 
 /** @typedef {{ start(): void }} Pipeline */
@@ -33,7 +33,7 @@ export default defineActor(
     let n = 0
     return {
       async start() {
-        const producer = (await walrus.topic('work', { codec: 'json' })).producer()
+        const producer = (await walrus.topic('work', { codec: 'json' })).producer({ onFull: 'drop' })
         timers.every('tick', 20, () => {
           // A message is dropped if the mailbox is full, so a slow stage does not hold up the others.
           for (let count = 0; count < PER_TICK; count++, n++) {

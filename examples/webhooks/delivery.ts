@@ -27,7 +27,8 @@ export async function deliverAll(
       const reason = await post(subscriber.url, message)
       const outcome: Attempt['outcome'] =
         reason === undefined ? 'delivered' : attempt > PAUSES.length ? 'given up' : 'failed'
-      shown.send({ at: new Date().toISOString(), id, type, subscriber: subscriber.name, attempt, outcome, reason })
+      const entry = { at: new Date().toISOString(), id, type, subscriber: subscriber.name, attempt, outcome, reason }
+      while (!shown.send(entry)) await shown.ready()
       if (reason !== undefined) throw new Error(reason)
     },
     { order: 'partition', retryMs: PAUSES.map((times) => times * pauseMs), deadLetters: deadLetters.name },

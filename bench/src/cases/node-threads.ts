@@ -31,7 +31,7 @@ const sum = (values: readonly number[]): number => values.reduce((all, value) =>
 /** Returns a function that keeps the lanes of all partitions full for `ms`. */
 async function loadOf(walrus: Walrus, { processIds }: ServedCluster): Promise<Run> {
   const topic = await walrus.topic<Uint8Array>('busy', { partitions: PARTITIONS })
-  const producers = Array.from({ length: PARTITIONS }, (_, partition) => topic.producer({ partition }))
+  const producers = Array.from({ length: PARTITIONS }, (_, partition) => topic.producer({ partition, onFull: 'drop' }))
   const values = makeValues(RECORD_BYTES)
   return async (ms) => {
     const meters = processIds.map(threadUsageSince)

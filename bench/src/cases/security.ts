@@ -33,7 +33,11 @@ async function workloadsOf(settings: Settings, walrus: Walrus): Promise<Workload
     ['waiting', 'pipeline', 'stored'].map((name) => walrus.topic<Uint8Array>(`bench-${name}`)),
   )
   const [small, large] = [makeValues(WAITING_BYTES), makeValues(PIPELINE_BYTES)]
-  const [waiter, sender, filler] = [waiting.producer(), pipeline.producer(), stored.producer()]
+  const [waiter, sender, filler] = [
+    waiting.producer(),
+    pipeline.producer({ onFull: 'drop' }),
+    stored.producer({ onFull: 'drop' }),
+  ]
   const send = async (producer: typeof sender, shouldContinue: (count: number) => boolean): Promise<number> => {
     let count = 0
     while (shouldContinue(count)) {

@@ -39,7 +39,9 @@ const open = (topics: string[]) =>
 
 async function write({ topics, clients, depth, seconds }: Extract<Order, { do: 'write' }>): Promise<Answer> {
   const opened = await open(topics)
-  const producers = Array.from({ length: clients }, (_, client) => opened[client % opened.length].producer())
+  const producers = Array.from({ length: clients }, (_, client) =>
+    opened[client % opened.length].producer({ onFull: 'drop' }),
+  )
   if (`${topics}` !== `${written}`) counts = producers.map(() => 0)
   written = topics
   await Promise.all(producers.map((producer, client) => producer.append(valueFor(client, counts[client]++))))

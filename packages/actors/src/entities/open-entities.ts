@@ -1,6 +1,6 @@
 import { existsSync, statSync } from 'node:fs'
 import { isError, isUrlObject, unlessAborted, type WalrusError } from '@walrus-log/core'
-import { signalOf } from '../log/common/call-options.js'
+import { signalAmong } from '../log/common/call-options.js'
 import { entryUrl } from '../runtime/entries.js'
 import { canLoadHere, loadModule } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
@@ -46,7 +46,7 @@ export class EntityTypes {
   async open(definition: unknown, given: EntitiesOptions): Promise<Senders> {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)
-    const signal = signalOf(given)
+    const signal = signalAmong(given)
     const options = typeof definition === 'string' || isUrlObject(definition) ? undefined : entityOptionsOf(definition)
     // Reject a module that does not define entities before any topic is created.
     if (options === undefined && settings.threads > 0 && (await canLoadHere(String(definition))))

@@ -39,7 +39,7 @@ describe('with a stalled disk', () => {
     test(`send() returns false after a bounded number of bytes, ready() waits, and the event loop keeps running (stalled call: ${kind})`, async () => {
       const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk' })
       const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-      const producer = topic.producer()
+      const producer = topic.producer({ onFull: 'drop' })
       await producer.append('first')
       faults.block([kind])
       const sent = await fill(producer, 'x')
@@ -75,7 +75,7 @@ describe('with a stalled disk', () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    const producer = topic.producer()
+    const producer = topic.producer({ onFull: 'drop' })
     await producer.append('first')
     faults.block(['write'])
     const sent = await fill(producer, 'x')

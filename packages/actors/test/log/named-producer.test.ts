@@ -59,7 +59,7 @@ describe('a named producer', () => {
 
   test('queues appends in order while it is still being opened', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
-    const producer = topic.producer({ producerId: 'orders' })
+    const producer = topic.producer({ producerId: 'orders', onFull: 'drop' })
     expect(producer.send('too early')).toBe(false)
     expect(() => producer.lastSequence).toThrow('INVALID_ARGUMENT')
     expect(() => producer.id).toThrow('ready()')

@@ -146,15 +146,3 @@ test('a decoding error names the topic, partition and offset', async () => {
     expect(error.message).toContain('offset 1 of partition 1 of topic broken')
   }
 })
-
-test('unknown record options cause one warning, and the record is stored', async () => {
-  const warned = warnings('WALRUS_OPTIONS')
-  const topic = await shared().topic('letters', { codec: 'json' })
-  const producer = topic.producer()
-  await producer.append(1, { key: 'a', timestamp: 5, signal: new AbortController().signal })
-  expect(warned()).toEqual([])
-  await producer.appendBatch([2], { Key: 'a' } as object)
-  await topic.producer().append(3, { Key: 'a' } as object)
-  expect(warned()).toEqual([expect.stringMatching(/letters .* "Key"/)])
-  expect(await readValues(topic)).toEqual([1, 2, 3])
-})

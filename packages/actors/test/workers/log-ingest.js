@@ -8,7 +8,7 @@ const walrus = await Walrus.open(directory, { writerThreadsMax: 2 })
 /** @param {'os' | 'disk'} durability @param {number} number */
 async function ingest(durability, number) {
   const topic = await walrus.topic(durability, { codec: 'utf8', partitions: 2, durability, segmentBytes: 16 << 10 })
-  const producer = topic.producer()
+  const producer = topic.producer({ onFull: 'drop' })
   for (let index = 0; ;) {
     /** @type {(by: number) => string} */
     const value = (by) => `${run} ${number} ${index + by} ${'x'.repeat(((index + by) * 13) % 700)}`

@@ -132,7 +132,8 @@ async function copy(
   from: number,
   signal: AbortSignal,
 ): Promise<number> {
-  const producer = target.producer({ partition, trace: false })
+  // It flushes before it sends a refused record again, which would count as dropping it.
+  const producer = target.producer({ partition, trace: false, onFull: 'drop' })
   let sent = 0
   for await (const batch of source.read({ partition, from })) {
     if (signal.aborted) break

@@ -3,7 +3,7 @@
 import { checkName, invalidOption, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { versionOf } from '../../journal/versions.js'
 import { partitionOfKey } from '../../log/append/partitioner.js'
-import { signalOf } from '../../log/common/call-options.js'
+import { signalAmong } from '../../log/common/call-options.js'
 import { unknownTopicError } from '../../log/common/errors.js'
 import { unpack } from '../../log/values/msgpack.js'
 import { thisClock } from '../../runtime/due-alarm.js'
@@ -101,13 +101,13 @@ export function storedEntitiesOf(
     checkNames(what, options, ASK_OPTIONS)
     const timeoutMs = askTimeoutOf(what, options)
     requireWritable(what)
-    return { key, partition: partitionOf(what, key), reminder, timeoutMs, signal: signalOf(options) }
+    return { key, partition: partitionOf(what, key), reminder, timeoutMs, signal: signalAmong(options) }
   }
   return {
     topic,
     async *list(options = {}): AsyncGenerator<ListedEntity, void, undefined> {
       checkNames('list', options, ['prefix', 'signal'])
-      const signal = signalOf(options)
+      const signal = signalAmong(options)
       const { prefix = '' } = options
       if (typeof prefix !== 'string') throw invalidOption('prefix', 'a string', prefix, 'list')
       for (const [partition, log] of partitions.entries()) {
@@ -122,7 +122,7 @@ export function storedEntitiesOf(
     async get(key, options = {}): Promise<StoredEntity | undefined> {
       checkNames('get', options, ['signal'])
       const partition = partitionOf('get', key)
-      const found = await readKey(partitions[partition], key, 'values', signalOf(options))
+      const found = await readKey(partitions[partition], key, 'values', signalAmong(options))
       if (found === undefined) return undefined
       const { state = null, events = [], reminders } = found
       const isCurrent = state !== null && events.length === 0
@@ -153,7 +153,7 @@ async function listReminders(
     throw invalidOption('only', "'failing' or 'overdue'", only, 'reminders')
   if (!Number.isSafeInteger(limit) || limit < 0)
     throw invalidOption('limit', 'an integer of at least 0', limit, 'reminders')
-  const signal = signalOf(options)
+  const signal = signalAmong(options)
   const counts = { pending: 0, failing: 0, overdue: 0 }
   let listed: KeyedReminder[] = []
   for (const log of partitions) {

@@ -1,4 +1,4 @@
-import { checkOptions, type Durability } from '@walrus-log/core'
+import { checkOptions, type Durability, type Time } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 import { isEmptyObject } from '../common/call-options.js'
 
@@ -11,6 +11,11 @@ export type ProducerOptions = {
    * receives that producer's last sequence numbers. Default: none.
    */
   producerId?: string | undefined
+  /**
+   * With `'retry'`, a record for which `send` returns false must be offered again, or else `flush` and `close` reject. With `'drop'`, the
+   * caller may give it up. Default: `'retry'`.
+   */
+  onFull?: 'retry' | 'drop' | undefined
   /** Whether records carry the OpenTelemetry trace context of their sender. Default: true. */
   trace?: boolean | undefined
 }
@@ -19,6 +24,7 @@ const producerOptions = z.later(() =>
   z.optionsOf<ProducerOptions>()({
     partition: z.optional(z.whole(0)),
     producerId: z.optional(z.string()),
+    onFull: z.optional(z.enum(['retry', 'drop'])),
     trace: z.optional(z.boolean()),
   }),
 )
@@ -33,7 +39,7 @@ export interface RecordOptions {
   /** Metadata as names and values, encoded with msgpack. Default: none. */
   headers?: Record<string, unknown> | null | undefined
   /** A date, or milliseconds since 1970. Default: now. */
-  timestamp?: number | Date | undefined
+  timestamp?: number | Time | undefined
   /**
    * A stronger durability than the topic's for this record: `'os'` or `'disk'`. A weaker one has no effect. `'store'` can only be set for a
    * whole topic. In a log that is opened by its URL, a record of a `'none'` topic cannot ask for more; call `stored()`. Default: the

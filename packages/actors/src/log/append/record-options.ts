@@ -1,5 +1,4 @@
-import { types } from 'node:util'
-import { invalidOption, shown, WalrusError } from '@walrus-log/core'
+import { checkOptionNames, invalidOption, shown, type Time, timeMsOf, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from './producer-options.js'
@@ -31,6 +30,8 @@ const NO_ENCODED_OPTIONS: Readonly<EncodedRecordOptions> = Object.freeze({
   sequence: undefined,
 })
 
+const RECORD_OPTIONS: readonly string[] = ['key', 'headers', 'timestamp', 'durability', 'sequence', 'signal']
+
 /** The largest timestamp that a `Date` can represent. */
 const TIMESTAMP_MAX = 8.64e15
 
@@ -39,22 +40,31 @@ const given: EncodedRecordOptions = { ...NO_ENCODED_OPTIONS }
 
 /**
  * Reads and validates each option once. The result is valid until the next call in this thread. Throws `INVALID_ARGUMENT`; if a getter
- * threw, its error is the `cause`. `queue` is the topic's name, if it is a queue.
+ * threw, its error is the `cause`. `queue` is the topic's name, if it is a queue. `names` are the call's options, which include the first three of a record.
  */
 export function encodeRecordOptions(
   options: RecordOptions,
   takesSequences: boolean,
   durabilityMax: DurabilityMax = UP_TO_DISK,
   queue?: string,
+  names = RECORD_OPTIONS,
 ): Readonly<EncodedRecordOptions> {
   if (options === NO_RECORD_OPTIONS) return NO_ENCODED_OPTIONS
   if (typeof options !== 'object' || options === null) throw noOptions(options)
   let { key, headers, timestamp, durability, sequence }: RecordOptions = NO_RECORD_OPTIONS
+  let isUsual = false
   try {
+    // Most records have only these options, which are much quicker to compare than a list.
+    for (const name in options) {
+      isUsual = name === 'key' || name === 'headers' || name === 'timestamp'
+      isUsual ||= name === 'sequence' && names === RECORD_OPTIONS
+      if (!isUsual) break
+    }
     ;({ key, headers, timestamp, durability, sequence } = options)
   } catch (cause) {
     throw noOptions(options, cause)
   }
+  if (!isUsual) checkOptionNames(options, names)
   if (sequence !== undefined) checkSequence(sequence, takesSequences)
   const timestampMs = timestamp === undefined ? undefined : timestampOf(timestamp)
   const level = recordLevel(durability, durabilityMax)
@@ -100,13 +110,13 @@ function recordLevel(durability: RecordOptions['durability'], durabilityMax: Dur
   throw invalidOption('durability', "'none', 'os' or 'disk'", durability)
 }
 
-function timestampOf(time: number | Date): number {
-  const timestampMs = types.isDate(time) ? Date.prototype.getTime.call(time) : time
+function timestampOf(time: number | Time): number {
+  const timestampMs = typeof time === 'number' ? time : (timeMsOf(time) ?? -1)
   if (Number.isSafeInteger(timestampMs) && timestampMs >= 0 && timestampMs <= TIMESTAMP_MAX) return timestampMs
   throw invalidOption(
     'timestamp',
-    `a Date or an integer from 0 to ${TIMESTAMP_MAX} (milliseconds since 1970)`,
-    timestampMs,
+    `a Date, a Temporal.Instant or an integer from 0 to ${TIMESTAMP_MAX} (milliseconds since 1970)`,
+    timeMsOf(time) ?? time,
   )
 }
 

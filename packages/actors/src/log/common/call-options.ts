@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { checkOptions, unlessAborted, unreadableOptions } from '@walrus-log/core'
+import { checkOptionNames, checkOptions, unlessAborted, unreadableOptions } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 
 /** Accepts only a real `AbortSignal`, not an object that merely inherits its prototype. */
@@ -19,8 +19,21 @@ export type CallOptions = {
   signal?: AbortSignal | undefined
 }
 
-/** Returns the signal from a call's options, and ignores the other options. Throws `INVALID_ARGUMENT`, or the signal's reason if it has aborted. */
+const CALL_OPTIONS: readonly string[] = ['signal']
+
+/** Throws `INVALID_ARGUMENT` for any option but `signal`. */
+export function checkCallOptions(options: CallOptions | undefined): void {
+  if (options !== undefined && options !== null) checkOptionNames(options, CALL_OPTIONS)
+}
+
+/** Returns the signal of a call that has no other option. Throws `INVALID_ARGUMENT`, or the signal's reason if it has aborted. */
 export function signalOf(options: CallOptions | undefined): AbortSignal | undefined {
+  checkCallOptions(options)
+  return signalAmong(options)
+}
+
+/** Like `signalOf`, for a call that checks the names of its options itself. */
+export function signalAmong(options: CallOptions | undefined): AbortSignal | undefined {
   let given: AbortSignal | undefined
   try {
     given = options?.signal
@@ -36,7 +49,7 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
 /** Waits for a call such as `close`, which cannot be cancelled. The signal aborts only the wait, and the call continues. */
 export async function awaitEnd<Result>(ending: Promise<Result>, options: CallOptions | undefined): Promise<Result> {
   ending.catch(() => {})
-  return unlessAborted(signalOf(options), ending)
+  return unlessAborted(signalAmong(options), ending)
 }
 
 /** Detects empty options, which need no validation. Building the schema would add a few milliseconds to a thread's first call. */

@@ -154,10 +154,8 @@ interface TakenOptions<Options> {
 /** Copies the options. Returns undefined if the call will reject them anyway, or if the headers cannot be copied unchanged. */
 function take<Options extends object>(given: Options): TakenOptions<Options> | undefined {
   try {
-    if (typeof given !== 'object' || ArrayBuffer.isView(given)) return undefined
+    if (typeof given !== 'object' || !isPlainObject(given)) return undefined
     const options = { ...given } as Headers
-    // The options may be a record that was read, whose fields are inherited getters.
-    for (const name of INHERITED) if (!(name in options) && name in given) options[name] = (given as Headers)[name]
     const headers = copyOfPlain(options['headers'] ?? {})
     if (headers === undefined) return undefined
     const hasOwnTrace = headers['traceparent'] !== undefined
@@ -173,8 +171,6 @@ function take<Options extends object>(given: Options): TakenOptions<Options> | u
     return undefined
   }
 }
-
-const INHERITED = ['key', 'headers', 'timestamp', 'durability', 'sequence', 'signal']
 
 /** Copies a plain object from any realm. Returns undefined for other values. */
 function copyOfPlain(headers: unknown): Headers | undefined {

@@ -1,4 +1,4 @@
-import { invalidOption, isAbortSignal, shown, unknownOption } from '@walrus-log/core'
+import { checkOptionNames, invalidOption, isAbortSignal, shown } from '@walrus-log/core'
 
 // Argument checks. All throw `INVALID_ARGUMENT` with the argument's name in `field`. `what` names the public call.
 
@@ -64,10 +64,5 @@ export function checkChoice(what: string, field: string, value: unknown, choices
 
 /** Rejects unknown options. For nested options, `within` is the outer option's name followed by a dot. */
 export function checkNames(what: string, options: unknown, known: readonly string[], within = ''): void {
-  checkObject(what, within.slice(0, -1) || 'options', options)
-  // Check inherited options too, except names added to `Object.prototype`. This may run for each message, so avoid allocating.
-  for (const name in options) {
-    if (known.includes(name) || (name in Object.prototype && !Object.hasOwn(options, name))) continue
-    throw unknownOption(within + name, known, what)
-  }
+  checkOptionNames(options, known, what, within)
 }
