@@ -1,7 +1,15 @@
 // The creation of a log and of a topic, with each fault at each call.
 
 import path from 'node:path'
-import { loadLogId, remoteOf, TopicStore } from '@walrus-log/core'
+import {
+  loadLogId,
+  maybeCommitStage,
+  newTopicConfig,
+  remoteOf,
+  stageTopic,
+  syncIfCommitted,
+  TopicStore,
+} from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import { type OpeningCalls, openingCalls } from '#actors/log/common/opening-calls.js'
 import { type OpenTopicFiles, stagingTopics } from '#actors/log/host/writable/staged-topics.js'
@@ -32,10 +40,7 @@ function newLog(seed = 1): SimulatedDisk {
 
 function openerOf(disk: SimulatedDisk): OpenTopicFiles {
   const calls = openingCalls(disk, LOG)
-  return stagingTopics(
-    remoteOf<OpeningCalls>(async (name, args) => Reflect.apply(calls[name], undefined, args)),
-    disk,
-  )
+  return stagingTopics(remoteOf<OpeningCalls>(async (name, args) => Reflect.apply(calls[name], undefined, args)))
 }
 
 const create = (disk: SimulatedDisk) => openerOf(disk)('orders', { partitions: PARTITIONS.length }, DEFAULTS)
@@ -137,9 +142,10 @@ describe('a new topic', () => {
     const disk = newLog()
     const calls = openingCalls(disk, LOG)
     disk.makeDirectory(path.join(LOG, 'other'))
-    await disk.syncTogether(calls.stageTopic('orders', { partitions: PARTITIONS.length }, DEFAULTS)!)
+    stageTopic(disk, LOG, newTopicConfig('orders', { partitions: PARTITIONS.length }, { ...DEFAULTS, createdMs: 1 }))
     calls.openTopic('other', {}, DEFAULTS)
-    calls.createTopic('orders', {}, DEFAULTS, true)
+    expect(maybeCommitStage(disk, LOG, 'orders')).toBe(true)
+    syncIfCommitted(disk, LOG, 'orders')
     afterPowerFailures(disk, expectWhole)
   })
 

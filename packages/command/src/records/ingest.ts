@@ -82,7 +82,7 @@ export function addIngest(program: Command, context: CommandContext, action: Com
     )
     .option(
       '--durability <when>',
-      'when a record is acknowledged: disk, os, none, store, or milliseconds between syncs (default: disk; for a URL, store)',
+      'when records are acknowledged in this run: disk, os, none, store, or milliseconds between syncs (default: disk; for a URL, store)',
       parseDurability,
     )
     .addOption(

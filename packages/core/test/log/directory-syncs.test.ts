@@ -192,7 +192,7 @@ it('a power failure keeps a new log, and a topic whose stage was committed', asy
     () => maybeBeginLog(disk, LOG, '0'.repeat(32), { opening: 1, pid: 1, openedMs: 1 }),
     (after, isDone) => isDone && expect(after.list(LOG).sort()).toEqual(['.partitions', 'log.id', WATERMARKS_FILE]),
   )
-  await disk.syncTogether(stageTopic(disk, LOG, newTopicConfig('t0', {}, { durability: 'disk', createdMs: 1 }))!)
+  expect(stageTopic(disk, LOG, newTopicConfig('t0', {}, { durability: 'disk', createdMs: 1 }))).toBe(true)
   checkPowerFailures(
     disk,
     () => maybeCommitStage(disk, LOG, 't0') && syncIfCommitted(disk, LOG, 't0'),

@@ -1,7 +1,7 @@
 // Implements `EntityLog` on real topics. It creates the four topics of an entity type, and provides their writers, their readers, and the
 // group that assigns partitions to runners.
 
-import { type Assignment, type TopicOwner, whenAborted } from '@walrus-log/core'
+import { type Assignment, followsDefault, type TopicOwner, whenAborted } from '@walrus-log/core'
 import { type AckState, offsetOf } from '../../log/append/ack.js'
 import type { OwnProducer } from '../../log/append/own-producer.js'
 import { RelayPort } from '../../log/client/relay-port.js'
@@ -56,7 +56,7 @@ export async function openEntityLog(
   const events = await open(name, 'events', { durability, segmentBytes, compression })
   const small = {
     segmentBytes: Math.min(events.config.segmentBytes, SEGMENT_BYTES),
-    durability: events.config.durability,
+    durability: followsDefault(events.parts.place.config) ? undefined : events.config.durability,
   }
   const [states, answers, inbox] = await Promise.all([
     // Always sync the states: events are trimmed once a state includes them, so that state must survive a power failure.

@@ -12,6 +12,17 @@ const SURVIVALS: readonly Survival[] = ['none', 'none', 'os', 'disk']
 
 export const survivalOf = (level: number): Survival => SURVIVALS[level]
 
+/** The one that loses less. */
+export function strongerOf(one: Durability, other: Durability): Durability {
+  return rankOf(other) > rankOf(one) ? other : one
+}
+
+/** Shorter intervals rank higher, between `'os'` and `'disk'`. */
+const rankOf = (durability: Durability): number =>
+  typeof durability === 'object'
+    ? 1 + 1 / (1 + durability.everyMs)
+    : ['none', 'os', 'disk', 'store'].indexOf(durability)
+
 /** `everyMs` is acknowledged like `'os'`, with periodic syncs by the sync thread. `'store'` is enforced per partition, not per batch. */
 export function durabilityLevel(durability: Durability): number {
   if (durability === 'none') return LEVEL_NONE

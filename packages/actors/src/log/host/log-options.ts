@@ -21,7 +21,7 @@ export const durability = z.later(() =>
 /** The options of `Walrus.open` that concern the log. */
 export type LogOptions = {
   /**
-   * The durability of topics that do not set their own. Default: `'disk'`, or `'store'` for a log that is opened by its URL. See
+   * The durability of topics that do not set their own, while this log is open. Default: `'disk'`, or `'store'` for a log that is opened by its URL. See
    * docs/guide/durability.md.
    */
   durability?: Durability | undefined

@@ -9,6 +9,7 @@ import {
   dropStage,
   type FileSystem,
   finishStagedBackup,
+  followsDefault,
   HISTORY_FILE,
   isDamage,
   leaderEpochAfterLoss,
@@ -195,11 +196,12 @@ function registersOf(
   node: number,
   nowMs: number,
 ): Register[] {
-  const { name, partitions, createdMs, ...settings } = config
+  const { name, partitions, createdMs, defaultDurability: _, ...settings } = config
   const epochLast = Math.max(1, known.leaderEpoch, maxOf(ends.map((end) => end.epochLast)))
   const leaseFirst = known.loss === undefined ? epochLast : leaderEpochAfterLoss(epochLast, nowMs)
   const opening = { createdMs, ends: ends.map(({ offsetNext }) => offsetNext), leaderEpoch: leaseFirst, nowMs }
   const histories = withOpening(known, { ...opening, random: Math.floor(nowMs) }).partitions
+  if (followsDefault(config)) settings.durability = 'disk'
   if (settings.durability === 'none') settings.durability = 'os'
   if (settings.durability === 'store') settings.durability = 'disk'
   const entry: TopicEntry = { partitions, copies: settings.copies ?? REPLICAS_DEFAULT, createdMs, settings, leaseFirst }

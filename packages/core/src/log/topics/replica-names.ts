@@ -21,6 +21,6 @@ export function storedConfigOf({ createdAt, ...settings }: TopicInfo): TopicConf
   return { ...replicasAsCopies(settings), createdMs: createdAt }
 }
 
-function renamed({ copies, createdMs, ...settings }: TopicConfig): TopicInfo {
+function renamed({ copies, createdMs, defaultDurability: _, ...settings }: TopicConfig): TopicInfo {
   return { ...settings, ...(copies !== undefined && { replicas: copies }), createdAt: createdMs }
 }

@@ -1,9 +1,8 @@
-// Creates a topic with two syncs in a row. Created in place, it takes four, and four more for each partition.
+// Creates a topic with three syncs, and two more for each partition. Created in place, it takes four, and four more for each partition.
 //
-//   1. `stageTopic` writes its settings and its partitions' states into the stage, and syncs nothing.
-//   2. The caller syncs all of that at once.
-//   3. `maybeCommitStage` creates a note, and renames the stage to the topic's name.
-//   4. `syncIfCommitted` syncs the namespace, and removes the note.
+//   1. `stageTopic` writes its settings and its partitions' states into the stage, and then syncs them.
+//   2. `maybeCommitStage` creates a note, and renames the stage to the topic's name.
+//   3. `syncIfCommitted` syncs the namespace, and removes the note.
 //
 // The stage and the note are named like deleted topics. So all releases ignore them, and the next writer syncs the namespace and removes
 // them: see `TopicStore.finishDeletions`. A namespace has one stage, so the caller must create one topic at a time.
@@ -12,7 +11,7 @@
 
 import path from 'node:path'
 import { encodePartitionState, STATE_NONE } from '../../format/partition-state.js'
-import type { FileSystem, Unsynced } from '../../storage/file-system.js'
+import type { FileSystem } from '../../storage/file-system.js'
 import { STATE_FILE } from '../state-file.js'
 import { CONFIG_FILE, encodeSettings } from './topic-file.js'
 import { DELETED_PREFIX, type TopicConfig } from './topic-store.js'
@@ -21,28 +20,35 @@ import { DELETED_PREFIX, type TopicConfig } from './topic-store.js'
 const stageOf = (namespace: string): string => path.join(namespace, `${DELETED_PREFIX}.new`)
 const noteOf = (namespace: string, topic: string): string => path.join(namespace, `${DELETED_PREFIX}.unsynced-${topic}`)
 
-/** Returns what must be synced. Returns undefined if the file system cannot stage, or if the topic has a folder, which may be a mount point. */
-export function stageTopic(fs: FileSystem, namespace: string, config: TopicConfig): Unsynced | undefined {
-  if (fs.makeUnsyncedDirectory === undefined || fs.exists(path.join(namespace, config.name))) return undefined
+/**
+ * Returns false if the file system cannot stage, if the topic has a folder, which may be a mount point, or after any fault. Creating the
+ * topic in place then reports a lasting fault, and needs less room.
+ */
+export function stageTopic(fs: FileSystem, namespace: string, config: TopicConfig): boolean {
   const stage = stageOf(namespace)
-  const unsynced: Unsynced = { files: [], directories: [] }
-  const addFolder = (folder: string, name: string, bytes: Uint8Array): void => {
-    fs.makeUnsyncedDirectory!(folder)
-    const file = fs.open(path.join(folder, name), 'create')
-    try {
-      file.write(bytes, 0, bytes.length, 0)
-    } finally {
-      file.close()
-    }
-    unsynced.files.push(path.join(folder, name))
-    unsynced.directories.push(folder)
-  }
-  dropTopicStage(fs, namespace)
-  addFolder(stage, CONFIG_FILE, encodeSettings(config))
   const state = encodePartitionState(STATE_NONE)
+  const files: [file: string, bytes: Uint8Array][] = [[path.join(stage, CONFIG_FILE), encodeSettings(config)]]
   for (let partition = 0; partition < config.partitions; partition++)
-    addFolder(path.join(stage, String(partition)), STATE_FILE, state)
-  return unsynced
+    files.push([path.join(stage, String(partition), STATE_FILE), state])
+  try {
+    if (fs.makeUnsyncedDirectory === undefined || fs.exists(path.join(namespace, config.name))) return false
+    dropTopicStage(fs, namespace)
+    for (const [name, bytes] of files) {
+      fs.makeUnsyncedDirectory(path.dirname(name))
+      const file = fs.open(name, 'create')
+      try {
+        file.write(bytes, 0, bytes.length, 0)
+        file.sync()
+      } finally {
+        file.close()
+      }
+    }
+    // With a journaling file system, the syncs above have left little for these to write.
+    for (const [name] of files) fs.syncDirectory(path.dirname(name))
+    return true
+  } catch {
+    return false
+  }
 }
 
 /** Gives the synced stage its topic's name. Returns false if that fails, as it does where folders cannot be renamed. */
