@@ -18,7 +18,7 @@ import type { EndMark } from '../client/calls.js'
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { Following, PushedWindow, Shortcut } from '../client/shortcut.js'
-import { awaitsBatches } from '../forward/marked-appends.js'
+import { awaitBatches, awaitsBatches } from '../forward/marked-appends.js'
 import type { ReturnedLanes } from '../forward/messages.js'
 import type { DistantPartition } from '../forward/protocol/destination.js'
 import type { RelayReply, RelayRequest } from '../forward/protocol/relay.js'
@@ -366,7 +366,8 @@ export class DirectLink implements Shortcut, FollowsLink {
     const awaited = places.filter(({ partition }, at) => awaitsBatches(mark, partition, nexts[at]))
     const slots = new Set(awaited.map(({ slot }) => slot))
     const lanes = [...this.#lanes.values()].filter(({ lane }) => slots.has(lane.slot))
-    await Promise.all(lanes.map((lane) => lane.whenSettled(mark.number)))
+    const settling = lanes.map((lane) => lane.whenSettled(mark.number))
+    await awaitBatches(mark, settling, this.#client.machine)
     return nexts.map((next, at) => this.#partitionOf(places[at]?.slot ?? -1)?.before(mark, next) ?? next)
   }
 

@@ -1,7 +1,11 @@
+import type { Clock } from '@walrus-log/core'
 import type { EndMark } from '../client/calls.js'
 
 /** Beyond this many, the oldest are merged. */
 const MARKS_MAX = 64
+
+/** A batch that lies before the ends is committed, so its acknowledgement is on its way. This is how long a read allows for that. */
+const ACKNOWLEDGEMENT_MS_MAX = 500
 
 /** Marks are 32-bit numbers that wrap. */
 const isSince = (mark: number, since: number): boolean => ((mark - since) | 0) >= 0
@@ -18,6 +22,23 @@ export interface MarkedBatch {
  */
 export const awaitsBatches = ({ isStart, known }: EndMark, partition: number, next: number): boolean =>
   isStart || next > (known[partition] ?? 0)
+
+/**
+ * Waits for the lanes' `whenSettled`. A start waits to the end, or it would skip those batches. A read that stops at the ends does not wait for
+ * a batch that is held up. If only its acknowledgement was, the read includes it.
+ */
+export async function awaitBatches(
+  { isStart }: EndMark,
+  lanes: readonly (Promise<void> | undefined)[],
+  clock: Pick<Clock, 'after'>,
+): Promise<void> {
+  if (lanes.every((lane) => lane === undefined)) return
+  const { promise, resolve } = Promise.withResolvers<unknown>()
+  const timer = isStart ? undefined : clock.after(ACKNOWLEDGEMENT_MS_MAX, () => resolve(undefined))
+  void Promise.all(lanes).then(resolve)
+  await promise
+  timer?.cancel()
+}
 
 /** Resolves when the last of a lane's batches is `settled`, if it was first sent since the mark. */
 export function whenSettled(batches: readonly MarkedBatch[], mark: number): Promise<void> | undefined {
