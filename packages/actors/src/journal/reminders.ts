@@ -1,6 +1,6 @@
 // The types and argument checks of `remind` and `cancelReminder`. The entity's journal stores the result (`entities/entity-reminders.ts`).
 
-import { invalidOption, isDate, WalrusError } from '@walrus-log/core'
+import { invalidOption, type Time, timeMsOf, WalrusError } from '@walrus-log/core'
 import { checkCalendar, checkTimeOptions, DATE_MS_MAX, periodicStart, TIME_ZONE_DEFAULT } from '../runtime/calendar.js'
 import { thisClock } from '../runtime/due-alarm.js'
 import { checkNames, checkShortText } from '../system/kernel/checks.js'
@@ -13,7 +13,7 @@ export interface ReminderOptions {
   /** The delay from now, in milliseconds. Default: none. */
   afterMs?: number | undefined
   /** A date, or milliseconds since 1970. If it has passed, the reminder is due at once. Default: none. */
-  at?: Date | number | undefined
+  at?: Time | number | undefined
   /**
    * Repeats the reminder with this period, in milliseconds and at least 1, until it is cancelled. Without `at` or `afterMs`, the first call
    * is one period from now. Default: none.
@@ -117,7 +117,7 @@ function timeOf(options: ReminderOptions): ReminderTime {
   if (missed !== 'one' && missed !== 'each') throw invalidOption('missed', "'one' or 'each'", missed, 'remind')
   const nowMs = thisClock.dateMs()
   const periodMs = everyMs === undefined ? 0 : wholeMs('everyMs', everyMs, 1, DATE_MS_MAX - nowMs)
-  const atMs = at === undefined ? null : wholeMs('at', isDate(at) ? at.getTime() : at, 0, DATE_MS_MAX)
+  const atMs = at === undefined ? null : wholeMs('at', timeMsOf(at) ?? (at as number), 0, DATE_MS_MAX)
   const fromMs =
     atMs ?? nowMs + (afterMs === undefined ? periodMs : wholeMs('afterMs', afterMs, 0, DATE_MS_MAX - nowMs))
   if (cron === undefined && missed === 'one') return { atMs: fromMs, everyMs: periodMs }

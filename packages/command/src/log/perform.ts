@@ -2,7 +2,7 @@
 
 import type { Walrus } from '@walrus-log/actors'
 import type { InputOf, OperationCall, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
-import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isWalrusError, systemErrorCode, type Time, timeMsOf, WalrusError } from '@walrus-log/core'
 import type { CommonOptions } from '../context.js'
 import { isUrl, logDirectory } from './log-directory.js'
 import { type OpenLogOptions, withLog } from './open-log.js'
@@ -103,4 +103,7 @@ async function scratchDirectoriesOf({ dir, namespace = 'default' }: CommonOption
 }
 
 /** Operations take dates as ISO strings. */
-export const timeAsText = <Other>(at: Date | Other): string | Other => (at instanceof Date ? at.toISOString() : at)
+export function timeAsText<Other>(at: Time | Other): string | Other {
+  const ms = timeMsOf(at)
+  return ms === undefined ? (at as Other) : new Date(ms).toISOString()
+}

@@ -1,6 +1,6 @@
 // The options that concern the object store. They are checked without loading the store's code.
 
-import { type TopicRequest, WalrusError } from '@walrus-log/core'
+import { type Time, type TopicRequest, WalrusError } from '@walrus-log/core'
 
 /** The object store of a log. */
 export type StoreOptions = {
@@ -56,7 +56,7 @@ export type StoreCredentials = {
   /** The token of temporary credentials. Default: none. */
   sessionToken?: string | undefined
   /** When the credentials expire. Applies only to credentials that a function returns. Default: never. */
-  expiration?: Date | undefined
+  expiration?: Time | undefined
 }
 
 /** Whether this is an `s3:` URL, even one that `path.join` has normalized. */

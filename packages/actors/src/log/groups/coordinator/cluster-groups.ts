@@ -9,10 +9,10 @@ import {
   type GroupCursors,
   type GroupQuestion,
   type HeldPartition,
-  isDate,
   type MemberAnswer,
   randomId,
   type Share,
+  timeMsOf,
 } from '@walrus-log/core'
 import type {
   CursorLogPlace,
@@ -132,11 +132,11 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   /** A timestamp is resolved to an offset here, because this process has the readers. */
   async #startOf(place: TopicPlace, { from, ends }: JoinRequest): Promise<Pick<DistantMember, 'from' | 'ends'>> {
-    if (!isDate(from)) return { from, ends: ends ?? null }
+    if (typeof from !== 'object') return { from, ends: ends ?? null }
     const { client, refresh } = this.#options
     await refresh(place.config.name)
     const found = place.partitions.map(({ partition }) =>
-      offsetOfTime(client, place, { partition, timestampMs: from.getTime(), fileSystem: undefined }),
+      offsetOfTime(client, place, { partition, timestampMs: timeMsOf(from)!, fileSystem: undefined }),
     )
     return { from: 'end', ends: await Promise.all(found) }
   }

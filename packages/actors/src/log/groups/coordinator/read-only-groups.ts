@@ -4,10 +4,10 @@ import {
   cursorWithin,
   type GroupCursors,
   groupsOf,
-  isDate,
   isWalrusError,
   offsetInAll,
   requireOffset,
+  timeMsOf,
 } from '@walrus-log/core'
 import type { GroupStats, HostPlace, JoinRequest, Membership, Share } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -102,9 +102,9 @@ export class ReadOnlyGroups {
   ): Promise<number> {
     if (from === 'start') return first
     if (from === 'end') return next
-    if (isDate(from)) {
+    if (typeof from === 'object') {
       const { fileSystem } = this.#host
-      return offsetOfTime(this.#client, place, { partition, timestampMs: from.getTime(), fileSystem })
+      return offsetOfTime(this.#client, place, { partition, timestampMs: timeMsOf(from)!, fileSystem })
     }
     const nexts = highWatermarks(this.#client, place.partitions)
     const offset = offsetInAll(from, next, nexts)

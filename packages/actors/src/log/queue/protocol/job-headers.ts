@@ -1,7 +1,6 @@
 // Checks the header with a job's options. Pure.
 
-import { types } from 'node:util'
-import { invalidOption, shown, WalrusError } from '@walrus-log/core'
+import { invalidOption, shown, timeMsOf, WalrusError } from '@walrus-log/core'
 import { isScheduleId, SCHEDULE_ID_EXPECTED } from '../../schedule/protocol.js'
 import { type JobHeader, PRIORITY_MAX, QUEUE_HEADER } from './messages.js'
 
@@ -11,7 +10,7 @@ const NO_HEADERS: Record<string, unknown> = {}
 
 /** Rounds up, so that a job is never early. Returns undefined if this is no time. */
 export function dueMsOf(dueAt: unknown): number | undefined {
-  const ms = types.isDate(dueAt) ? dueAt.getTime() : dueAt
+  const ms = typeof dueAt === 'number' ? dueAt : timeMsOf(dueAt)
   return typeof ms === 'number' && Number.isSafeInteger(Math.ceil(ms)) ? Math.ceil(ms) : undefined
 }
 
