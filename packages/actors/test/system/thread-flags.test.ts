@@ -86,3 +86,20 @@ test("an actor's thread uses the compile cache that the application has enabled"
   })
   expect(run([], file('main.js'))).toEqual(['string true', ''])
 })
+
+test.for(['a configuration file', 'a NODE_OPTIONS that was deleted'])('actors keep the limits of %s', (source) => {
+  const permission = { 'allow-worker': true, 'allow-addons': true, 'allow-fs-read': ['*'] }
+  const file = program({
+    'node.config.json': JSON.stringify({ permission }),
+    'actor.js': `import { defineActor } from 'walrus-log'
+      export default defineActor(() => ({ may: () => ['fs.read', 'fs.write'].map((it) => process.permission?.has(it)) }))`,
+    'main.js': `import { ActorSystem } from 'walrus-log'
+      delete process.env.NODE_OPTIONS
+      await using system = await ActorSystem.start()
+      console.log(String(await (await system.spawn(new URL('actor.js', import.meta.url))).ask.may()))`,
+  })
+  const isFile = source === 'a configuration file'
+  if (!isFile) vi.stubEnv('NODE_OPTIONS', '--permission --allow-worker --allow-addons --allow-fs-read=*')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(run(isFile ? ['--config-file=node.config.json'] : [], file('main.js'))[0]).toBe('true,false')
+})
