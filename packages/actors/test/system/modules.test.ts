@@ -196,3 +196,24 @@ describe('an actor module', () => {
     expect((await system.inspect()).actors).toEqual([])
   })
 })
+
+test.for([
+  ['old.cjs', 'new.mjs'],
+  ['new.mjs', 'old.cjs'],
+])('%s and %s start together in one thread, beside a module that never finishes loading', (names) => {
+  const actor = 'defineActor(() => ({ one: () => one }))'
+  const file = program({
+    'one.mjs': 'export const one = 1',
+    'old.cjs': `const { defineActor } = require('walrus-log'), { one } = require('./one.mjs')\nmodule.exports = ${actor}`,
+    'new.mjs': `import { defineActor } from 'walrus-log'\nimport { one } from './one.mjs'\nexport default ${actor}`,
+    'slow.mjs': 'await new Promise(() => {})',
+    'main.js': `import { ActorSystem } from 'walrus-log'
+      const system = await ActorSystem.start()
+      const spawn = (name) => system.spawn(new URL(name, import.meta.url), { bulkhead: 'all' })
+      void spawn('slow.mjs')
+      const refs = await Promise.all(process.argv.slice(2).map(spawn))
+      console.log(String(await Promise.all(refs.map((ref) => ref.ask.one()))))
+      process.exit()`,
+  })
+  expect(run([], file('main.js'), names)).toEqual(['1,1', ''])
+})
