@@ -418,7 +418,11 @@ test('entities answer alike, except that their messages are stored where they tr
     async ({ walrus }, see) => {
       const entities = await walrus.entities(define(2), { topic: 'things', partitions: 1 })
       const { ask, tell } = entities.get('a')
-      await see('an ask after tells', () => tell.add() && tell.add() && ask.add())
+      await see('an ask after tells', () => {
+        tell.add()
+        tell.add()
+        return ask.add()
+      })
       await see('an id', async () => [await ask.with({ id: 'once' }).add(), await ask.with({ id: 'once' }).add()])
       await see('an error', () => ask.fail().catch((error) => [error instanceof RangeError, error.code]))
       await see('an unknown command', () => (ask as unknown as { unknown(): Promise<void> }).unknown())

@@ -1,4 +1,4 @@
-import { AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { simulation } from './simulation.js'
 import { queueMicrotask } from './timers.js'
 
@@ -30,6 +30,29 @@ export function newContext(): AsyncResource {
 export function inNoContext<Result>(call: () => Result): Result {
   // With `--no-async-context-frame`, `enterWith` changes the running resource for good, so `call` must not run in `emptyContext` itself.
   return emptyContext.runInAsyncScope(newContext).runInAsyncScope(simulation.bind(call))
+}
+
+/** Whether a resource forgets an `enterWith` when its scope ends, as it does without `--no-async-context-frame`. */
+let isScopeRestored: boolean | undefined
+
+function probeScopes(): boolean {
+  const storage = new AsyncLocalStorage<true>()
+  const resource = newContext()
+  resource.runInAsyncScope(() => storage.enterWith(true))
+  const isRestored = resource.runInAsyncScope(() => storage.getStore()) === undefined
+  storage.disable()
+  return isRestored
+}
+
+/** Like `inNoContext`, for a call per message: it normally allocates nothing. */
+export function callInNoContext<Self, Argument, Result>(
+  method: (this: Self, argument: Argument) => Result,
+  self: Self,
+  argument: Argument,
+): Result {
+  isScopeRestored ??= probeScopes()
+  if (isScopeRestored && !simulation.isRunning()) return emptyContext.runInAsyncScope(method, self, argument)
+  return inNoContext(method.bind(self, argument))
 }
 
 /** Calls the user's listener. If it throws, the error is rethrown in a microtask so that the caller is not interrupted. */

@@ -5,6 +5,7 @@ import type { ActorEvent } from './kernel/events.js'
 import { Kernel } from './kernel/kernel.js'
 import { isActorRef } from './kernel/ref.js'
 import { countLetters } from './letter-counts.js'
+import { unwatchExit, watchExit } from './natural-exit.js'
 import type { ActorSystemSnapshot, PartSnapshot, SubscriptionSnapshot } from './snapshot.js'
 import type { Loop } from './threads/loop.js'
 import type { MakeKernel, ThreadRuntime } from './threads/wire-thread.js'
@@ -60,6 +61,7 @@ export class SystemPart {
       if (message[0] === 'event') options.onEvent?.(message[1])
       else others(from, message)
     }
+    watchExit(transport)
     parts.set(system, this)
     simulation.onKill(() => parts.delete(system))
   }
@@ -109,6 +111,7 @@ export class SystemPart {
     if (this.#isClosed) return
     this.#isClosed = true
     parts.delete(this.system)
+    unwatchExit(this.transport)
     this.kernel.lifecycle.abandonAll()
     this.loop.close()
     this.transport.close()

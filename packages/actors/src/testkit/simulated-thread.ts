@@ -117,6 +117,8 @@ export class SimulatedThread implements KernelServices, Outbox {
 
   keepAlive(): void {}
 
+  showTells(): void {}
+
   wantRunAt(timeMs: number | undefined): void {
     this.runAtMs = timeMs
   }
@@ -270,8 +272,9 @@ function sizeOf(value: unknown): number {
   if (typeof value === 'string') return 8 + value.length
   if (typeof value !== 'object' || value === null) return 8
   if (isBinary(value)) {
-    const share = { copy: 1, move: 1 / MOVED_BYTES_PER_BYTE, share: 0 }[handOverOf(value, 'message')]
-    return 8 + Math.floor(share * value.byteLength)
+    const how = handOverOf(value, 'message')
+    if (how === 'share') return 8
+    return 8 + Math.floor(value.byteLength / (how === 'copy' ? 1 : MOVED_BYTES_PER_BYTE))
   }
   let bytes = 8
   const members = types.isMap(value) || types.isSet(value) ? [...value] : Object.values(value)

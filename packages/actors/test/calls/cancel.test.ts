@@ -168,7 +168,7 @@ describe('a handler that awaits', () => {
       const { ask, cancel } = cancellable(actor)
       const outcome = codeOf(ask.awaitAbort(gate.ref))
       await gate.reached
-      while (actor.tell.keep(new Uint8Array(2 ** 16)));
+      while (actor.tell.with({ onFull: 'drop' }).keep(new Uint8Array(2 ** 16)));
       cancel()
       expect(kit.kernel(0).outbox.bytesWaiting(actor.address)).toBeLessThan(2 ** 25)
       expect([await outcome, await gate.reported]).toEqual([REASON, 'AbortError'])
@@ -202,7 +202,7 @@ describe('a handler that computes', () => {
     const { outcome, cancel } = await beginComputing(world, actor, 'throwIfAborted')
     const filler = new Uint8Array(1024)
     let bytes = 0
-    while (actor.tell.keep(filler)) bytes += filler.length
+    while (actor.tell.with({ onFull: 'drop' }).keep(filler)) bytes += filler.length
     cancel()
     expect(bytes).toBeLessThan(bytesMax / 2)
     expect(await outcome).toBe(REASON)

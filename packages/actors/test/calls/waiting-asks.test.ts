@@ -22,7 +22,10 @@ describe.each(['this thread', 'another thread'] as const)('an ask that waits for
       // Some are moved, and some are copies that exceed the whole mailbox.
       return send.note(number, [undefined, bytesOf(number), bytesOf(number, 8192).slice(), undefined][number % 4])
     })
-    expect([actor.tell.note(-1), await codeOf(actor.ask.note(-2))]).toEqual([false, 'MAILBOX_FULL'])
+    expect([actor.tell.with({ onFull: 'drop' }).note(-1), await codeOf(actor.ask.note(-2))]).toEqual([
+      false,
+      'MAILBOX_FULL',
+    ])
     release()
     await Promise.all(sent)
     expect(await actor.ask.with(WAIT).seen()).toEqual([...accepted, ...numbers])
@@ -58,7 +61,7 @@ describe.each(['this thread', 'another thread'] as const)('an ask that waits for
     const { actor, release, accepted } = await fullActor(world)
     const numbers = range(1000, 1100)
     const sent = numbers.map((number) => actor.ask.with(WAIT).note(number))
-    const isAccepted = actor.ready().then(() => actor.tell.note(2000))
+    const isAccepted = actor.ready().then(() => actor.tell.with({ onFull: 'drop' }).note(2000))
     release()
     expect(await isAccepted).toBe(true)
     await Promise.all(sent)
@@ -68,7 +71,7 @@ describe.each(['this thread', 'another thread'] as const)('an ask that waits for
   onBoth('does not hold up ready() after it has timed out', async (world) => {
     const { actor, release } = await fullActor(world)
     const timedOut = codeOf(actor.ask.with({ ...WAIT, timeoutMs: 1 }).note(1000))
-    const isAccepted = actor.ready().then(() => actor.tell.note(2000))
+    const isAccepted = actor.ready().then(() => actor.tell.with({ onFull: 'drop' }).note(2000))
     expect(await timedOut).toBe('ASK_TIMEOUT')
     release()
     expect(await isAccepted).toBe(true)

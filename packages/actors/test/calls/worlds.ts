@@ -252,6 +252,6 @@ export const range = (from: number, until: number): number[] =>
 /** Tells numbered notes until one is refused, and returns the numbers of the accepted ones. */
 export function fill(actor: CallsRef): number[] {
   let count = 0
-  while (actor.tell.note(count)) count++
+  while (actor.tell.with({ onFull: 'drop' }).note(count)) count++
   return range(0, count)
 }

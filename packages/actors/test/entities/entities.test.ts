@@ -151,10 +151,11 @@ test('asks wait for mailbox space, and a paused entity does not block other enti
   const { ask, tell } = tallies.get('slow')
   const asks = Array.from({ length: 10_000 }, () => ask.with(PATIENT).add(1))
   expect(await tallies.get('quick').ask.with(PATIENT).add(1)).toBe(1)
-  expect(tell.add(1)).toBe(false)
+  expect(() => tell.add(1)).toThrow(expect.objectContaining({ code: 'MAILBOX_FULL' }))
+  expect(tell.with({ onFull: 'drop' }).add(1)).toBe(false)
   goOn()
   await tallies.get('slow').ready()
-  expect(tell.add(1)).toBe(true)
+  expect(tell.with({ onFull: 'drop' }).add(1)).toBe(true)
   expect((await Promise.all(asks)).every((sum, index) => sum === index + 1)).toBe(true)
 })
 

@@ -166,7 +166,11 @@ export class CallsStory {
           .take(message.number, bytes)
           .then(() => 'told'),
       )
-    else this.#settle(message, Promise.resolve(to.tell.take(message.number, bytes) ? 'told' : 'MAILBOX_FULL'))
+    else
+      this.#settle(
+        message,
+        Promise.resolve(to.tell.with({ onFull: 'drop' }).take(message.number, bytes) ? 'told' : 'MAILBOX_FULL'),
+      )
 
     const isKept = isIntact(message, bytes)
     if (!isMarked) this.#require(isKept, message, 'lost an unmarked buffer')

@@ -474,7 +474,10 @@ describe('context.forward()', () => {
     const front = system.spawn(
       defineActor<Worker & { wait(n: number): void }>(({ forward }) => ({
         wait: (n) => void worker.tell.with({ onFull: 'wait' }).take(n),
-        take: () => void forwarded.push(forward(worker)),
+        take() {
+          expect(() => forward(worker)).toThrow(expect.objectContaining({ code: 'MAILBOX_FULL' }))
+          forwarded.push(forward(worker, { onFull: 'drop' }))
+        },
       })),
     )
     await system.run()

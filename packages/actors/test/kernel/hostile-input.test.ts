@@ -84,8 +84,8 @@ describe('invalid input', () => {
     const { tell, ask } = system.spawn(idle)
     const refusals: [() => unknown, string][] = [
       [
-        () => tell.with({ onFull: 'drop' } as never),
-        `tell.with: onFull must be one of "wait", "block", "fail"; got "drop"`,
+        () => tell.with({ onFull: 'ignore' } as never),
+        `tell.with: onFull must be one of "wait", "block", "fail", "drop"; got "ignore"`,
       ],
       [() => ask.with({ timeoutMs: 0 }), 'ask.with: timeoutMs must be a number of milliseconds above 0; got 0'],
       [() => system.spawn(idle, { stashMax: 0.5 }), 'spawn: stashMax must be an integer of at least 0; got 0.5'],

@@ -582,7 +582,7 @@ describe('an actor whose parent lives in another thread', () => {
   it("can send tells to its parent while the parent's mailbox has space", async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const chatty = defineActor<{ chat(): boolean[] }, undefined>(({ parent }) => ({
-      chat: () => [1, 2, 3].map(() => (parent as unknown as ActorRef<Nest>).tell.note()),
+      chat: () => [1, 2, 3].map(() => (parent as unknown as ActorRef<Nest>).tell.with({ onFull: 'drop' }).note()),
     }))
     const url = system.define(chatty)
     const parent = (await system.until(system.kernel(0).spawn(system.define(nest())))) as unknown as ActorRef<Nest>

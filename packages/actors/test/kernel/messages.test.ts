@@ -186,10 +186,11 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytesMax: 1000 } }))
     let sent = 0
-    while (ref.tell.add(1)) sent++
+    while (ref.tell.with({ onFull: 'drop' }).add(1)) sent++
     expect(sent).toBeGreaterThan(2)
     expect(sent).toBeLessThan(30)
-    expect(() => ref.tell.with({ onFull: 'fail' }).add(1)).toThrow(expect.objectContaining({ code: 'MAILBOX_FULL' }))
+    for (const tell of [ref.tell, ref.tell.with({ onFull: 'fail' })])
+      expect(() => tell.add(1)).toThrow(expect.objectContaining({ code: 'MAILBOX_FULL' }))
     await expect(ref.ask.total()).rejects.toMatchObject({
       code: 'MAILBOX_FULL',
       message: expect.stringMatching(/await ref\.ready\(\).*ask again$/),
@@ -205,12 +206,12 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     const got: string[] = []
     const taker = defineActor<{ take(word: string): void }>(() => ({ take: (word) => void got.push(word) }))
     const ref = system.refIn(from, system.spawnIn(at, taker, { mailbox: { bytesMax: 200 } }))
-    while (ref.tell.take('told')) {}
+    while (ref.tell.with({ onFull: 'drop' }).take('told')) {}
     const waits = [ref.tell.with({ onFull: 'wait' }).take('first'), ref.tell.with({ onFull: 'wait' }).take('second')]
     let isThird = false
     for (let steps = 0; steps < 200 && !isThird; steps++) {
       system.step()
-      isThird = ref.tell.take('third')
+      isThird = ref.tell.with({ onFull: 'drop' }).take('third')
       if (steps % 10 === 0) await Promise.resolve()
     }
     await system.until(Promise.all(waits))
@@ -222,12 +223,12 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
   it('is not ready until the messages that wait for space have been sent', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytesMax: 1000 } }))
-    while (ref.tell.add(1)) {}
+    while (ref.tell.with({ onFull: 'drop' }).add(1)) {}
     const waited = ref.tell.with({ onFull: 'wait' }).add(1)
     // These steps free enough mailbox space for a message or two, but not enough to wake the waiting sender.
     let refusals = 0
     const sendNext = async (): Promise<void> => {
-      while (!ref.tell.add(1)) {
+      while (!ref.tell.with({ onFull: 'drop' }).add(1)) {
         if (++refusals > 100) throw new Error('ready() keeps resolving, but the mailbox accepts nothing')
         await ref.ready()
       }
@@ -244,7 +245,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
   it('rejects invalid send options', () => {
     const ref = open().spawn(tally, { args: { start: 0 } })
     const wrong = (field: string) => expect.objectContaining({ code: 'INVALID_ARGUMENT', field })
-    expect(() => ref.tell.with({ onFull: 'drop' as 'fail' })).toThrow(wrong('onFull'))
+    expect(() => ref.tell.with({ onFull: 'ignore' as 'fail' })).toThrow(wrong('onFull'))
     expect(() => ref.ask.with({ timeoutMs: Number.NaN })).toThrow(wrong('timeoutMs'))
     expect(() => ref.ask.with({ timeoutMs: 0 })).toThrow(wrong('timeoutMs'))
     expect(() => ref.ask.with({ signal: {} as AbortSignal })).toThrow(wrong('signal'))

@@ -78,10 +78,10 @@ describe('a router', () => {
     })
     let sent = 0
     for (let rounds = 0; rounds < 20; rounds++) {
-      while (router.tell.slow('x')) sent++
+      while (router.tell.with({ onFull: 'drop' }).slow('x')) sent++
       await system.run()
     }
-    expect(router.tell.slow('x')).toBe(false)
+    expect(router.tell.with({ onFull: 'drop' }).slow('x')).toBe(false)
     for (let done = 0; done < sent;) {
       await system.run()
       const open = gates.splice(0)

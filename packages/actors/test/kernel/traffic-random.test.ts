@@ -66,7 +66,7 @@ it('every message is handled once and in order, or counted as a dead letter, whi
           const at = below(RECEIVERS)
           const method = (['take', 'take', 'take', 'slow', 'slow', 'fail'] as const)[below(6)]
           const number = sent.get(`${me} to r${at}`) ?? 0
-          if (!refs[at].tell[method](me, number, 'x'.repeat(below(60)))) continue
+          if (!refs[at].tell.with({ onFull: 'drop' })[method](me, number, 'x'.repeat(below(60)))) continue
           sent.set(`${me} to r${at}`, number + 1)
           taken++
         }

@@ -19,8 +19,8 @@ declare const context: ActorContext<Tally, { start: number }>
 describe('the types of an actor', () => {
   it('accept the messages of its protocol', () => {
     const use = () => {
-      expectTypeOf(tally.tell.add(1)).toEqualTypeOf<boolean>()
-      expectTypeOf(tally.tell.introduce(tally)).toEqualTypeOf<boolean>()
+      expectTypeOf(tally.tell.add(1)).toEqualTypeOf<void>()
+      expectTypeOf(tally.tell.with({ onFull: 'drop' }).introduce(tally)).toEqualTypeOf<boolean>()
       expectTypeOf(tally.tell.with({ onFull: 'wait' }).add(1)).toEqualTypeOf<Promise<void>>()
       expectTypeOf(tally.tell.with({ onFull: 'fail' }).add(1)).toEqualTypeOf<void>()
       expectTypeOf(tally.ask.total()).toEqualTypeOf<Promise<number>>()
@@ -50,7 +50,7 @@ describe('the types of an actor', () => {
       // @ts-expect-error: the ref has a different protocol
       tally.tell.introduce({} as ActorRef<{ other(): void }>)
       // @ts-expect-error: invalid value for onFull
-      tally.tell.with({ onFull: 'drop' }).add(1)
+      tally.tell.with({ onFull: 'ignore' }).add(1)
       // @ts-expect-error: no such option
       void tally.ask.with({ timeLimit: 5 }).total()
       return text

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, test } from 'vitest'
 import { defineActor } from '#actors/index.js'
 import { startSystem } from './fixture.js'
+import { program, run } from './program.js'
 
 const user = new AsyncLocalStorage<string>()
 
@@ -42,6 +43,34 @@ describe('async context', () => {
     expect(seen.length).toBeGreaterThan(180)
     expect(new Set(seen)).toEqual(new Set([undefined]))
     expect(events.all).not.toEqual([])
+  })
+
+  test.for(['--async-context-frame', '--no-async-context-frame'])('enterWith ends with its message (%s)', (flag) => {
+    const file = program({
+      'main.js': `import { AsyncLocalStorage } from 'node:async_hooks'
+        import { defineActor, defineJournaledActor, Walrus } from 'walrus-log'
+        const user = new AsyncLocalStorage()
+        const seen = []
+        function enter(name) {
+          seen.push(user.getStore())
+          user.enterWith(name)
+        }
+        await using walrus = await Walrus.open('data')
+        const system = await walrus.actors()
+        const plain = defineActor(() => ({ onStart: () => enter('start'), enter }))
+        const journaled = defineJournaledActor({
+          initial: 0,
+          apply: (state) => state,
+          commands: (_context, { persist }) => ({ enter: (name) => (enter(name), persist(1, () => enter(name))) }),
+        })
+        const entities = await walrus.entities(journaled, { topic: 'users', partitions: 1 })
+        const actors = [system.spawn(plain), system.spawn(plain), system.spawn(journaled, { name: 'own' })]
+        const refs = [...actors, entities.get('a'), entities.get('b')]
+        const ask = (ref, name) => ref.ask.with({ timeoutMs: 60_000 }).enter(name)
+        await Promise.all(refs.flatMap((ref) => [ask(ref, 'ada'), ask(ref, 'bob')]))
+        console.log(seen.length, seen.filter(Boolean).length)`,
+    })
+    expect(run([flag], file('main.js'))).toEqual(['18 0', ''])
   })
 
   test('onEvent is called in an empty context', async () => {

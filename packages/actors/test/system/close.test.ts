@@ -26,7 +26,7 @@ describe('closing an actor system', () => {
       defineActor<{ work(): Promise<void> }>(() => ({ work: () => new Promise(() => {}) })),
       { mailbox: { bytesMax: 500 } },
     )
-    while (stuck.tell.work()) {}
+    while (stuck.tell.with({ onFull: 'drop' }).work()) {}
     const waits = [stuck.ready(), stuck.tell.with({ onFull: 'wait' }).work()]
     await expect(system.close({ deadlineMs: 50 })).rejects.toMatchObject({ code: 'STOP_TIMEOUT' })
     await Promise.all(waits)

@@ -46,7 +46,7 @@ test('while dozens of actors die at random, each message is handled once and in 
   async function tell(sender: number, index: number, end?: 'throw' | 'exit'): Promise<void> {
     const to = index * SENDERS + sender
     const number = numbers[to]++
-    while (!refs[index].tell.count(sender, number, end)) await refs[index].ready()
+    while (!refs[index].tell.with({ onFull: 'drop' }).count(sender, number, end)) await refs[index].ready()
     sent++
   }
 

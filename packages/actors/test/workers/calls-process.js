@@ -1,6 +1,5 @@
 // @ts-check
-import { setImmediate } from 'node:timers/promises'
-import { ActorSystem, TestSystem } from '#actors/index.js'
+import { ActorSystem } from '#actors/index.js'
 import calls from './actor-calls.js'
 import { say } from './say.js'
 
@@ -8,31 +7,8 @@ import { say } from './say.js'
 
 const url = new URL('./actor-calls.js', import.meta.url)
 
-/** @param {import('../calls/worlds.js').CallsRef} actor @param {<Value>(promise: Promise<Value>) => Promise<Value>} run */
-async function copyViews(actor, run) {
-  /** @type {unknown[]} */
-  const warnings = []
-  process.removeAllListeners('warning').on('warning', (warning) => warnings.push(Reflect.get(warning, 'code')))
-  const memory = new SharedArrayBuffer(8)
-  const counts = []
-  for (const view of [new Uint8Array(memory), new Int32Array(memory), new Int32Array(memory, 4)]) {
-    await run(actor.ask.raise(view))
-    await setImmediate()
-    counts.push(warnings.length)
-  }
-  return { warnings, counts, words: [...new Int32Array(memory)] }
-}
-
 /** @type {Record<string, () => Promise<unknown>>} */
 const SCENARIOS = {
-  async 'views on real threads'() {
-    const system = await ActorSystem.start()
-    return copyViews(await system.spawn(url), (promise) => promise)
-  },
-  async 'views on TestSystem'() {
-    const system = new TestSystem({ threads: 2 })
-    return copyViews(system.refIn(0, system.spawnIn(1, calls)), (promise) => system.until(promise))
-  },
   async disposal() {
     const system = await ActorSystem.start()
     let count = 0
@@ -47,7 +23,7 @@ const SCENARIOS = {
     const outcomes = []
     for (const actor of actors) {
       await actor.ask.pause()
-      while (actor.tell.note(0));
+      while (actor.tell.with({ onFull: 'drop' }).note(0));
       const controller = new AbortController()
       const aborted = actor.ask.with({ onFull: 'wait', signal: controller.signal, timeoutMs: 2 ** 30 }).note(1)
       outcomes.push(
@@ -58,6 +34,8 @@ const SCENARIOS = {
       )
       controller.abort()
       outcomes.push(await aborted.catch((error) => error.name))
+      // The accepted tells would keep the process alive.
+      await system.kill(actor)
     }
     return outcomes
   },

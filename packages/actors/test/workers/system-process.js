@@ -69,11 +69,11 @@ const parts = {
     )
     failing.tell.fail()
     let waits = 0
-    while (!failing.tell.work()) {
+    while (!failing.tell.with({ onFull: 'drop' }).work()) {
       waits++
       await failing.ready()
     }
-    failing.tell.fail()
+    failing.tell.with({ onFull: 'drop' }).fail()
     await failing.tell.with({ onFull: 'wait' }).work()
     await say({ waits })
   },

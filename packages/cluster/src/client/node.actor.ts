@@ -28,9 +28,9 @@ export default defineActor<OwnNode, { settings: NodeSettings; listener: ActorRef
       async start() {
         starting = runNode(
           settings,
-          (message, level = 'info', event) => void listener.tell.log({ level, message, event }),
+          (message, level = 'info', event) => void listener.offer.log({ level, message, event }),
           closing.signal,
-          (isAllowed) => void listener.tell.allowsPlain(isAllowed),
+          (isAllowed) => void listener.offer.allowsPlain(isAllowed),
         )
         const node = await starting
         // Close quietly: the node has already logged why it was excluded, and the application continues to use the other nodes.

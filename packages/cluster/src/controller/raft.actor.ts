@@ -93,11 +93,11 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       ...(founding && { founding }),
       user: {
         // A message may be dropped if the mailbox is full, because Raft resends it.
-        send: (messages) => void user.tell.send(messages, raft.status.lastIndex),
+        send: (messages) => void user.offer.send(messages, raft.status.lastIndex),
         restored: (snapshot) => void reliable.restored(snapshot),
         applied: (entries) => void reliable.applied(entries),
         answered: (reads) => void reliable.answered(reads),
-        contradicted: (reason) => void user.tell.contradicted(reason),
+        contradicted: (reason) => void user.offer.contradicted(reason),
       },
       onSynced: turnLater,
       onFailed: (error) => fail(error as Error, 'restart'),

@@ -244,7 +244,7 @@ export class CoordinatorCursors implements Cursors {
         receipts.map(({ receipt }) => keyOf(receipt)),
       )
       this.#readBytes = -copies.reduce((bytes, { length }) => bytes + length, 0)
-      this.#replica.tell.forget(before)
+      this.#replica.offer.forget(before)
       this.#copiedTo = before + copies.length
       this.#shortenAt = this.#copiedTo + this.#commitsMax
       return this.#shortenAt

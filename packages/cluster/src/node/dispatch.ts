@@ -39,14 +39,14 @@ export function dispatcherOf(options: DispatcherOptions) {
 
     gone(other: number): void {
       peers.updateViews()
-      if (raft.isStarted) raft.tell.miss(other)
+      if (raft.isStarted) raft.offer.miss(other)
     },
 
     receive(from: number, message: NodeMessage): void {
       if (message.to === 'beat' && message.isCopied === true) stamp.wake()
       if (message.to === 'beat') peers.noteHeartbeat(from, message)
       else if (message.to === 'copy') toReplica(from, message)
-      else if (message.to === 'raft' && raft.isStarted) raft.tell.receive(message.message)
+      else if (message.to === 'raft' && raft.isStarted) raft.offer.receive(message.message)
     },
 
     /** Runs a call from another node or a client, if the caller has the right. */

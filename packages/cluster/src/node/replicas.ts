@@ -313,7 +313,7 @@ export class Replicas {
     this.#isOpen = false
     this.#deleted.close()
     void this.maintenance.stop()
-    for (const replica of this.#replicas.values()) void replica.then((replica) => replica?.ref.tell.end())
+    for (const replica of this.#replicas.values()) void replica.then((replica) => replica?.ref.offer.end())
   }
 }
 

@@ -194,5 +194,5 @@ function refTo(node: GroupNode): ActorRef<RaftPeer> {
   const ask = Object.fromEntries(
     Object.entries(methods).map(([name, method]) => [name, async (argument: never) => method(argument, argument)]),
   )
-  return { tell: methods, ask } as unknown as ActorRef<RaftPeer>
+  return { offer: methods, ask } as unknown as ActorRef<RaftPeer>
 }

@@ -1,6 +1,6 @@
 import type { EachOptions } from '../../log/groups/each/each-options.js'
 import type { SubscribeOptions } from '../../subscription/subscription-options.js'
-import type { AskOptions, Asks, Tells } from '../../system/kernel/ref.js'
+import type { AskOptions, Asks, DropOptions, Tells } from '../../system/kernel/ref.js'
 
 /** Options of `walrus.subscribe` for entities. */
 export type EntitySubscribeOptions = Omit<SubscribeOptions, 'recordsMax' | 'inFlightMax'> & {
@@ -26,9 +26,15 @@ export type EntitySubscribeOptions = Omit<SubscribeOptions, 'recordsMax' | 'inFl
 export interface EntityAskOptions extends AskOptions {
   /**
    * Makes the message idempotent: the entity handles it once, and returns the first answer to every repeat. At most 200 characters.
-   * `idsMax` and `idsMs` set how long the entity remembers it. Default: none.
+   * `idsMax` and `idsMs` set how long the entity remembers it. A message to another method with the same id rejects with
+   * `INVALID_ARGUMENT`. Default: none.
    */
   id?: string | undefined
+}
+
+interface TellingWith<P> {
+  /** Returns the same methods. With `onFull: 'drop'`, they return whether the message was sent. */
+  with(options: DropOptions): Tells<P, boolean>
 }
 
 interface AskingWith<P> {
@@ -50,10 +56,10 @@ export interface EntityRef<P> {
    */
   readonly ask: Asks<P> & AskingWith<P>
   /**
-   * Sends a message without waiting for an answer. Returns false, and sends nothing, if too many are in flight; see `ready`. Throws
+   * Sends a message without waiting for an answer. Throws `MAILBOX_FULL` if too many are in flight (see `ready`),
    * `INVALID_ARGUMENT` if an argument cannot be sent, and `CLOSED` after `close`.
    */
-  readonly tell: Tells<P, boolean>
+  readonly tell: Tells<P, void> & TellingWith<P>
   /** Resolves when `tell` may succeed again. */
   ready(): Promise<void>
 }

@@ -4,7 +4,7 @@ import { entityAttributes, traceAsk } from '../../runtime/tracing/messages.js'
 import { PromiseReplyTarget, type ReplyTarget } from '../../system/kernel/asks.js'
 import { checkNames, checkShortText, checkSignal } from '../../system/kernel/checks.js'
 import { toError } from '../../system/kernel/errors.js'
-import { ASK_OPTIONS, askTimeoutOf } from '../../system/kernel/ref.js'
+import { ASK_OPTIONS, askTimeoutOf, mayDrop } from '../../system/kernel/ref.js'
 import { defineMethodProxy } from '../../system/kernel/ref-methods.js'
 import { type AwaitedCommand, senderOf } from '../deadlocks.js'
 import type { EntityAskOptions, EntityRef } from './entity-ref.js'
@@ -43,8 +43,8 @@ export class KeyRef implements EntityRef<object> {
   }
 
   get tell(): EntityRef<object>['tell'] {
-    this.#tell ??= makeTell(this, undefined)
-    return this.#tell
+    this.#tell ??= makeTell(this, false)
+    return this.#tell as EntityRef<object>['tell']
   }
 
   ready(): Promise<void> {
@@ -99,12 +99,20 @@ export class KeyRef implements EntityRef<object> {
     )
   }
 
-  post(method: string, args: unknown[]): boolean {
+  post(method: string, args: unknown[], isDroppable: boolean): boolean {
     if (!this.#senders.takesMessages) throw entitiesClosedError()
-    if (!this.#route.hasRoom(this.key)) return false
+    if (!this.#route.hasRoom(this.key)) {
+      if (isDroppable) return false
+      throw new WalrusError(
+        'MAILBOX_FULL',
+        `too many messages to these entities are unanswered, so '${method}' was not sent; await ref.ready() before each tell, use ask, or use tell.with({ onFull: 'drop' }), which returns false`,
+      )
+    }
+    const { post } = this.#route.kernel
     const tellReplyTarget: ReplyTarget = {
-      resolve: () => {},
+      resolve: () => post.closeTell(),
       reject: (error) => {
+        post.closeTell()
         const { code, field } = error as Partial<WalrusError>
         // The handler has run.
         if (field === 'answer') return
@@ -123,6 +131,7 @@ export class KeyRef implements EntityRef<object> {
       },
     }
     this.#route.send(this.key, method, args, undefined, tellReplyTarget, NO_DEADLINE)
+    post.openTell()
     return true
   }
 }
@@ -148,16 +157,11 @@ const makeAsk = defineMethodProxy<KeyRef, EntityAskOptions>(
   FOR_ONE_CALL,
 )
 
-const makeTell = defineMethodProxy<KeyRef, undefined>(
-  (ref, _none, method) =>
+const makeTell = defineMethodProxy<KeyRef, boolean>(
+  (ref, isDroppable, method) =>
     (...args) =>
-      ref.post(method, args),
-  () => {
-    throw new WalrusError(
-      'INVALID_ARGUMENT',
-      "an entity's tell has no options; use ask, which waits for room and accepts an id",
-    )
-  },
+      ref.post(method, args, isDroppable),
+  (ref, options): object => makeTell(ref, mayDrop("an entity's tell.with", options)),
   FOR_ONE_CALL,
 )
 

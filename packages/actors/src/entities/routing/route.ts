@@ -42,7 +42,7 @@ export class EntityCall implements ReplyTarget {
   }
 }
 
-/** `tell` returns false once its key has this many open messages. */
+/** `tell` is refused once its key has this many open messages. */
 const KEY_OPEN_MAX = 10_000
 /** The limit across all keys of the partition. It bounds memory if many keys are slow, or if no process runs the entity type. */
 const OPEN_MAX = 50_000

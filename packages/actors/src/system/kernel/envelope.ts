@@ -38,6 +38,8 @@ export class Envelope {
   receipt: number
   readonly bytes: number
   attachment: Attachment
+  /** A tell that keeps the process alive; see `PostOffice.end`. */
+  isOpenTell = false
 
   constructor(method: string, args: unknown[], from: number, ask: number, receipt: number, bytes: number) {
     this.method = method

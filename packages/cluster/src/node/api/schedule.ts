@@ -211,7 +211,7 @@ export class ScheduleApi implements Part {
         if (batches === undefined || isError(batches)) throw batches ?? lost()
         return batches.bytes
       },
-      trim: async (before) => void replica.tell.forget(before),
+      trim: async (before) => void replica.offer.forget(before),
       close: async () => {},
     }
   }

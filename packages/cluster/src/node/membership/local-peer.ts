@@ -19,7 +19,7 @@ export const MAILBOX_BYTES = 64 * 1024 * 1024
 /** Enough for the small files that a node replaces when it starts. */
 const START_BYTES = 128 * 1024
 
-/** The peer replays its log into the parts as it starts, so they must exist first. Until it has started, `ask` and `tell` throw `ASK_TIMEOUT`. */
+/** The peer replays its log into the parts as it starts, so they must exist first. Until it has started, messages throw `ASK_TIMEOUT`. */
 export class LocalPeer {
   readonly #machine: Machine
   readonly #settings: FilledNodeOptions
@@ -57,13 +57,20 @@ export class LocalPeer {
   }
 
   get ask(): ActorRef<RaftPeer>['ask'] {
-    if (this.#ref === undefined) throw starting(this.#settings.nodeId)
-    return this.#ref.ask
+    return this.#started.ask
   }
 
   get tell(): ActorRef<RaftPeer>['tell'] {
+    return this.#started.tell
+  }
+
+  get offer(): ActorRef<RaftPeer>['offer'] {
+    return this.#started.offer
+  }
+
+  get #started(): ActorRef<RaftPeer> {
     if (this.#ref === undefined) throw starting(this.#settings.nodeId)
-    return this.#ref.tell
+    return this.#ref
   }
 
   failed(error: Error): void {

@@ -20,7 +20,7 @@ const COMMITTED_MS = 10
 /** The maximum number of attempts, chosen so that the retries last as long as a leader election may take. */
 const ATTEMPTS_MAX = 20
 
-type Peer = Pick<ActorRef<RaftPeer>, 'ask' | 'tell'>
+type Peer = Pick<ActorRef<RaftPeer>, 'ask' | 'offer'>
 
 export class RaftVoters implements Omit<RaftGroup, 'compact'> {
   readonly #machine: Machine
@@ -69,7 +69,7 @@ export class RaftVoters implements Omit<RaftGroup, 'compact'> {
     return this.#reads
       .ask((id) => {
         timer = this.#machine.after(ASK_MS, () => this.#reads.resolve(id, null))
-        this.#peer.tell.read(id)
+        this.#peer.offer.read(id)
       })
       .finally(() => timer.cancel())
   }
@@ -134,7 +134,7 @@ export class RaftVoters implements Omit<RaftGroup, 'compact'> {
       const fit = members.filter(({ id, isVoter }) => isVoter && id !== this.#node && (others?.includes(id) ?? true))
       if ((leader !== 0 && leader !== this.#node) || fit.length === 0) return
       // Try the candidates in turn, because one may be down.
-      this.#peer.tell.transferLead(fit[attempt % fit.length].id)
+      this.#peer.offer.transferLead(fit[attempt % fit.length].id)
       await pause(this.#machine, RETRY_MS)
     }
   }

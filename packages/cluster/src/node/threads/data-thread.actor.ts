@@ -39,7 +39,7 @@ export default dataThreadOn(() => thisMachine, defaultSetup)
 class DataThread {
   readonly #machine: NodeMachine
   readonly #args: DataThreadArgs
-  readonly #main: DataThreadArgs['main']['tell']
+  readonly #main: DataThreadArgs['main']['offer']
   readonly #keys: { raft: string; client: string }
   readonly #security: PortSecurity
   readonly #replicas: ThreadReplicas
@@ -58,7 +58,7 @@ class DataThread {
     const { node, generation } = args.hello
     this.#machine = machine
     this.#args = args
-    this.#main = args.main.tell
+    this.#main = args.main.offer
     this.#updateMs = machine.nowMs()
     this.#keys = { raft: newRouteKey(machine), client: newRouteKey(machine) }
     // No refresh is needed here: a client first connects to the main port, which refreshes the metadata for its token.

@@ -175,7 +175,7 @@ export class RemoteThread implements ReplicaHost {
 
   closeClientPort(): void {
     this.clientRoute = undefined
-    this.#ref?.tell.closeClientPort()
+    this.#ref?.offer.closeClientPort()
   }
 
   async start(start: ReplicaStart): Promise<StartedReplica> {
@@ -208,7 +208,7 @@ function inletOf(ref: ActorRef<ReplicaProtocol>): ReplicaInlet {
     setNodes,
     // If the mailbox is full, the message is dropped and its sender repeats it.
     receive(node, message) {
-      ref.tell.receive(node, message)
+      ref.offer.receive(node, message)
       if (message.type === 'feed') freeBytes(message.batches)
     },
     async submit(call, firsts, batches) {

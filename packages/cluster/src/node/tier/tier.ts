@@ -188,7 +188,7 @@ export class Tier implements Part {
         ? await this.#cold(partition, (tasks, stored) => tasks.producersAt(stored, offset))
         : []
       const replica = await replicas.existing(partition)
-      replica?.tell.takeStoredProducers(offset, producers)
+      replica?.offer.takeStoredProducers(offset, producers)
     } catch (error) {
       // `#explain` has already reported any corruption.
       if (/^(SEGMENT_CORRUPT|ASK_TIMEOUT|ACTOR_\w+)$/.test(systemErrorCode(error)) || catalog.isDeleted(partition))
