@@ -1,7 +1,7 @@
 // Which binary values a message hands over instead of copying them. Each thread has its own marks.
 
 import { types } from 'node:util'
-import { invalidOption } from '@walrus-log/core'
+import { invalidOption, Region } from '@walrus-log/core'
 
 /**
  * What values are sent as. A `'message'` moves and shares. A spawn's `'args'` are sent again at each restart, so they share but never move;
@@ -19,8 +19,8 @@ let isRelaying = false
 
 /**
  * Marks binary data, so that a message or an answer to an actor's ask moves it instead of copying it, and returns it. Once the message is
- * accepted, the sender's value is empty. A view on a `SharedArrayBuffer` is shared instead. A view on only a part of an `ArrayBuffer`, such
- * as a small `Buffer` from Node's pool, is still copied. Throws `INVALID_ARGUMENT` for any other value.
+ * accepted, the sender's value is empty. Of a view on only a part of its memory, such as a `Buffer` from Node's pool, a copy is
+ * moved. Shared memory needs no mark, and stays shared. Throws `INVALID_ARGUMENT` for any other value.
  *
  * @example
  * ```js
@@ -46,9 +46,14 @@ export function isMarked(value: object): boolean {
   return isUsed && (marked.has(value) || (isRelaying && arrived.has(value)))
 }
 
-/** Whether the value is a view that messages share. Its content can change at any time, so it cannot be stored. */
+/** Whether the value is a view that is known to be shared with another actor. Its content can change at any time, so it cannot be stored. */
 export function isSharedView(value: object): boolean {
-  return isUsed && marked.has(value) && types.isSharedArrayBuffer((value as ArrayBufferView).buffer)
+  return isUsed && marked.has(value) && ArrayBuffer.isView(value) && isOnSharedMemory(value)
+}
+
+/** Whether the view is on the application's shared memory. The log's own is never shared, because its content is soon replaced. */
+export function isOnSharedMemory({ buffer }: ArrayBufferView): boolean {
+  return !(buffer instanceof ArrayBuffer) && types.isSharedArrayBuffer(buffer) && !Region.covers(buffer)
 }
 
 /** Set this while passing on values that no handler has seen. Returns the previous setting, which the caller must restore. */

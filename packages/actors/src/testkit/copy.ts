@@ -1,9 +1,16 @@
 import { decodeError, encodeError, isError, isPlainObject, isUrlObject, shown, WalrusError } from '@walrus-log/core'
-import { bodyKindOf, bodyOf } from '../runtime/messages/body-classes.js'
 import { builtInClass } from '../runtime/messages/kinds.js'
 import { memoryOf, noteArrived, type SentAs } from '../runtime/transfer.js'
 import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
-import { type Binary, emptyAll, handOverOf, isBinary, sharedWithEntityError } from '../system/transport/hand-over.js'
+import {
+  type Binary,
+  copyOfView,
+  emptyAll,
+  handOverOf,
+  isBinary,
+  sharedWithEntityError,
+  viewKindOf,
+} from '../system/transport/hand-over.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
 
@@ -40,8 +47,6 @@ export function copySent<Value>(value: Value, onRef: OnRef, path: string, as: Se
 /** With an empty `path`, no paths are built for nested values. */
 function copy(value: unknown, sending: Sending, path: string, depth: number): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw notSent(value, path)
-  // A lone surrogate has no UTF-8 encoding, and is replaced.
-  if (typeof value === 'string') return /\p{Surrogate}/u.test(value) ? Buffer.from(value).toString() : value
   if (typeof value !== 'object' || value === null) return value
   if (isActorRef(value)) return sending.onRef(value)
   if (depth > DEPTH_MAX) throw notSent(value, `${path.slice(0, 100)}…`)
@@ -81,6 +86,11 @@ function maybeHandOver(value: Binary, { as, moved }: Sending, path: string): Bin
   const how = handOverOf(value, as)
   if (how === 'copy') return undefined
   if (as === 'entity') throw sharedWithEntityError(path)
+  if (how === 'move-copy') {
+    const copied = copyOfView(value as ArrayBufferView)
+    noteArrived(copied)
+    return copied
+  }
   const original = memoryOf(value) as ArrayBuffer
   const memory = moved.get(original) ?? structuredClone(original)
   if (how === 'move') moved.set(original, memory)
@@ -102,11 +112,7 @@ function copyLeaf(value: object, path: string): unknown {
     if (Object.getPrototypeOf(value) === Buffer.prototype) return Buffer.from(value as Buffer)
     if (kind === 'Uint8Array') return new Uint8Array(value as Uint8Array)
     if (kind === 'Date' || kind === 'RegExp' || kind === 'ArrayBuffer') return structuredClone(value)
-    if (bodyKindOf(value) >= 0) {
-      // A structured clone would share the memory of a view on a `SharedArrayBuffer`.
-      const { buffer, byteOffset, byteLength } = value as ArrayBufferView
-      return bodyOf(new Uint8Array(buffer, byteOffset, byteLength).slice().buffer, bodyKindOf(value))
-    }
+    if (viewKindOf(value) >= 0) return copyOfView(value as ArrayBufferView)
   } catch {
     throw notSent(value, path)
   }

@@ -95,7 +95,7 @@ describe.each(Object.keys(ENTITIES))('an entity in %s', (name) => {
   test('cannot be sent shared memory', () =>
     withEntity(async ({ ask, tell }) => {
       const message = expect.stringContaining('shared memory')
-      for (const memory of sharedValues()) {
+      for (const memory of [...sharedValues(), new Uint8Array(new SharedArrayBuffer(4))]) {
         await expectRefusal(() => ask.add({ memory }), 'INVALID_ARGUMENT', { message })
         await expectRefusal(() => tell.add({ memory }), 'INVALID_ARGUMENT', { message })
       }

@@ -1,10 +1,11 @@
 import { MessagePort } from 'node:worker_threads'
+import { Region } from '@walrus-log/core'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { transfer, wrapRemote } from '#actors/index.js'
 import { actorUrl, codeOf, startSystem } from '../system/fixture.js'
 import { bytesOf } from '../workers/actor-calls.js'
 import type { Darkroom } from '../workers/actor-darkroom.js'
-import { type CallsRef, fill, PATIENT, range, runScenario, suiteWorlds, type World } from './worlds.js'
+import { type CallsRef, fill, PATIENT, range, suiteWorlds, type World } from './worlds.js'
 
 const { onBoth, onThreads } = suiteWorlds()
 
@@ -97,7 +98,7 @@ describe('a marked buffer', () => {
       expect(() => actor.tell.keep([bytes, () => {}])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
       const release = await world.hold(actor)
       const accepted = fill(actor)
-      expect(actor.tell.note(200, bytes)).toBe(false)
+      expect(actor.tell.with({ onFull: 'drop' }).note(200, bytes)).toBe(false)
       expect(await codeOf(actor.ask.note(200, bytes))).toBe('MAILBOX_FULL')
       expect(bytes).toEqual(bytesOf(200))
 
@@ -112,7 +113,7 @@ describe('a marked buffer', () => {
       const actor = await world.spawn(place, { mailbox: { bytesMax: 8 * 1024 } })
       await world.hold(actor)
       let accepted = 0
-      while (accepted < 100 && actor.tell.keep(transfer(new ArrayBuffer(MIB)))) accepted++
+      while (accepted < 100 && actor.tell.with({ onFull: 'drop' }).keep(transfer(new ArrayBuffer(MIB)))) accepted++
       // Each message also has a small overhead.
       expect([7, 8]).toContain(accepted)
     })
@@ -266,14 +267,14 @@ describe('shared memory', () => {
   }
 
   for (const [name, spawn] of Object.entries(TARGETS)) {
-    onBoth(`and marked views on it are shared with ${name}, and unmarked bytes are copied`, async (world) => {
+    onBoth(`and all views on it are shared with ${name}`, async (world) => {
       const actor = await spawn(world)
       const memory = new SharedArrayBuffer(16)
-      await actor.ask.raise(transfer(new Int32Array(memory, 4, 1)))
+      await actor.ask.raise(new Int32Array(memory, 4, 1))
       await actor.ask.raise(memory)
       await actor.ask.raise(transfer(Buffer.from(memory, 8, 1)))
       await actor.ask.raise(new Uint8Array(memory, 12, 1))
-      expect([0, 4, 8, 12].map((at) => new Uint8Array(memory)[at])).toEqual([7, 7, 7, 0])
+      expect([0, 4, 8, 12].map((at) => new Uint8Array(memory)[at])).toEqual([7, 7, 7, 7])
     })
   }
 
@@ -285,9 +286,45 @@ describe('shared memory', () => {
     expect([[...returned.view], [...new Int32Array(returned.memory)]]).toEqual([[5], [0, 5]])
   })
 
-  // The warning is given once in a thread's life, so this needs a new process.
-  test.each(['real threads', 'TestSystem'])('is copied from unmarked views, with one warning (%s)', async (where) => {
-    const report = { warnings: ['WALRUS_SHARED_COPY'], counts: [0, 1, 1], words: [0, 0] }
-    expect(await runScenario(`views on ${where}`)).toEqual({ report, code: 0 })
+  for (const place of NEAR_AND_FAR)
+    onBoth(`is not shared with ${place} if it is the log's own, even in a marked view`, async (world) => {
+      const actor = await world.spawn(place)
+      const region = Region.allocateHashed(16)
+      region.u8.fill(1, 0, 16)
+      actor.tell.keep([region.view(0, 4), transfer(region.view(4, 4))])
+      region.u8.fill(2, 0, 16)
+      expect(summaryOf(await actor.ask.kept())).toEqual(['4 of 1', '4 of 1'])
+    })
+})
+
+describe.each(NEAR_AND_FAR)('a message to %s', (place) => {
+  onBoth("counts a marked Buffer from Node's pool as it counts a moved one", async (world) => {
+    const actor = await world.spawn(place, { mailbox: { bytesMax: 16 * 1024 } })
+    const release = await world.hold(actor)
+    const upload = Buffer.alloc(40_000, 5).subarray(20_000)
+    for (let count = 0; count < 50; count++) actor.tell.keep([transfer(upload)])
+    release()
+    expect(summaryOf([upload, ...((await actor.ask.kept()) as Buffer[])])).toEqual(['20000 of 5', '20000 of 5'])
+  })
+
+  onBoth('carries a Float16Array', async (world) => {
+    const actor = await world.spawn(place)
+    const arrays = () => [Float16Array.of(1.5), new Float16Array(5000).fill(2), new Float16Array(0)]
+    actor.tell.keep([arrays(), arrays().map(transfer), transfer(arrays()[1].subarray(1, 3))])
+    expect(await actor.ask.kept()).toEqual([arrays(), arrays(), Float16Array.of(2, 2)])
+  })
+
+  onBoth('carries any string, wherever it is', async (world) => {
+    const actor = await world.spawn(place)
+    const half = 'tea 🍵'.slice(0, 5)
+    for (const text of [half, `\udf75${half.repeat(100)}`, `\ufeff${'é'.repeat(100)}`]) {
+      const nested = [{ [text]: 1 }, new Map([[text, text]]), new Set([text]), new RegExp(text)]
+      for (const value of [text, { text }, { [text]: 1 }, [text], nested]) {
+        actor.tell.keep(value)
+        expect(await actor.ask.kept()).toEqual(value)
+      }
+      actor.tell.keep(new Error(text))
+      expect(((await actor.ask.kept()) as Error).message).toBe(text)
+    }
   })
 })

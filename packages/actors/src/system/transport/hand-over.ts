@@ -2,41 +2,44 @@
 
 import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
-import { bodyKindOf } from '../../runtime/messages/body-classes.js'
-import { emitWarning } from '../../runtime/threads/thread-warnings.js'
-import { isMarked, memoryOf, type SentAs } from '../../runtime/transfer.js'
+import { bodyKindOf, bodyOf } from '../../runtime/messages/body-classes.js'
+import { builtInClass } from '../../runtime/messages/kinds.js'
+import { isMarked, isOnSharedMemory, memoryOf, type SentAs } from '../../runtime/transfer.js'
 
 export type Binary = ArrayBufferLike | ArrayBufferView
 
 /** A moved buffer takes one byte of a mailbox for this many of its own, so that a mailbox also bounds moved memory. */
 export const MOVED_BYTES_PER_BYTE = 1024
 
+/** msgpackr has no number for a `Float16Array`, so it always travels as a body. */
+export const BODY_FLOAT16 = 101
+
+/** Like `bodyKindOf`, with the classes that only messages carry. */
+export function viewKindOf(value: object): number {
+  return builtInClass(value) === 'Float16Array' ? BODY_FLOAT16 : bodyKindOf(value)
+}
+
+/** The reverse of `viewKindOf`. */
+export function viewOf(buffer: ArrayBuffer, kind: number): unknown {
+  return kind === BODY_FLOAT16 ? new Float16Array(buffer) : bodyOf(buffer, kind)
+}
+
+/** Copies a view to a buffer of its own. A structured clone would share or copy all of its memory. */
+export function copyOfView(view: ArrayBufferView): ArrayBufferView {
+  const { buffer } = new Uint8Array(view.buffer, view.byteOffset, view.byteLength).slice()
+  return viewOf(buffer, viewKindOf(view)) as ArrayBufferView
+}
+
 export function isBinary(value: object): value is Binary {
-  return ArrayBuffer.isView(value) ? bodyKindOf(value) >= 0 : types.isAnyArrayBuffer(value)
+  return ArrayBuffer.isView(value) ? viewKindOf(value) >= 0 : types.isAnyArrayBuffer(value)
 }
 
-export function handOverOf(value: Binary, as: SentAs): 'move' | 'share' | 'copy' {
+/** `'move-copy'` is for a marked view whose memory cannot move. It takes as little room in a mailbox as one whose memory can. */
+export function handOverOf(value: Binary, as: SentAs): 'move' | 'move-copy' | 'share' | 'copy' {
+  if (ArrayBuffer.isView(value) ? isOnSharedMemory(value) : types.isSharedArrayBuffer(value)) return 'share'
+  if (as !== 'message' || value.byteLength === 0 || !isMarked(value)) return 'copy'
   const memory = memoryOf(value)
-  if (!types.isSharedArrayBuffer(memory)) {
-    const isWhole = memory.byteLength > 0 && value.byteLength === memory.byteLength
-    return as === 'message' && isWhole && isMarked(value) ? 'move' : 'copy'
-  }
-  if (value === memory || isMarked(value)) return 'share'
-  // A view of bytes may be a record in the log's own memory, for which a copy is right.
-  if (!types.isUint8Array(value) && !types.isDataView(value)) warnOfCopy()
-  return 'copy'
-}
-
-let hasWarned = false
-
-function warnOfCopy(): void {
-  if (hasWarned) return
-  hasWarned = true
-  emitWarning({
-    code: 'WALRUS_SHARED_COPY',
-    words:
-      'a message copied a typed array on a SharedArrayBuffer; send transfer(view) to share it, or view.slice() for a copy',
-  })
+  return value.byteLength === memory.byteLength && !types.isSharedArrayBuffer(memory) ? 'move' : 'move-copy'
 }
 
 export function sharedWithEntityError(field: string): WalrusError {
