@@ -20,6 +20,24 @@ export function actorTests(host: Host): void {
     expect(total).toBe(14)
   })
 
+  test('a journaled actor stops answering once another has written to its journal', async () => {
+    const walrus = await host.walrus(uses('journal.taken'))
+    const account = defineJournaledActor<{ deposit(cents: number): void; balance(): number }, number, number>({
+      journal: () => ({ topic: 'journal.taken' }),
+      initial: 0,
+      apply: (balance, cents) => balance + cents,
+      commands: (_context, { state, persist }) => ({ deposit: (cents) => persist(cents), balance: state }),
+    })
+    const spawn = async (by: typeof walrus) => (await by.spawn(account)).ask.with({ timeoutMs: 60_000 })
+    const first = await spawn(walrus)
+    await first.deposit(100)
+    expect(await first.balance()).toBe(100)
+    const second = await spawn((await host.peer?.()) ?? walrus)
+    await second.deposit(-100)
+    await expect(first.balance()).rejects.toMatchObject({ code: 'ACTOR_FAILED', cause: { code: 'PRODUCER_FENCED' } })
+    expect(await second.balance()).toBe(0)
+  })
+
   test('a reminder survives a restart of the entities, and a deleted entity returns to its initial state', async () => {
     const topics = ['alarms', 'alarms.states', 'alarms.answers', 'alarms.inbox']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['entities'] })

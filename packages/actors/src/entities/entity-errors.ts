@@ -2,7 +2,7 @@
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { errorText } from '../log/groups/dead-letters.js'
-import { encodeInPool, encodeValue } from './entity-type.js'
+import { encodeInPool, encodeKept } from './entity-type.js'
 import type { KeyEntry } from './storage/entry.js'
 
 /** The error codes of a read that failed because the cluster is unavailable. */
@@ -24,6 +24,14 @@ export function alreadyDone(method: string): WalrusError {
   return new WalrusError(
     'ALREADY_DONE',
     `'${method}' was handled and its events are stored, but its answer was lost in a failure; do not resend it with another id: ask the entity for its state`,
+  )
+}
+
+export function usedIdError(method: string, id: string, usedBy: string): WalrusError {
+  return new WalrusError(
+    'INVALID_ARGUMENT',
+    `the id ${JSON.stringify(id)} belongs to an earlier '${usedBy}' of this entity, so '${method}' was not handled; give each message its own id`,
+    { field: 'id' },
   )
 }
 
@@ -58,7 +66,7 @@ export function encodedAnswer(
   isKept: boolean,
 ): Uint8Array | Error {
   try {
-    return (isKept ? encodeValue : encodeInPool)(answer, keyBytes.length)
+    return (isKept ? encodeKept : encodeInPool)(answer, keyBytes.length)
   } catch (cause) {
     return new WalrusError('ACTOR_FAILED', `the answer to '${method}' cannot be stored; see the cause`, {
       cause,

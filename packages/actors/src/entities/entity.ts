@@ -16,6 +16,7 @@ import {
   isOutage,
   mailboxFullError,
   overtakenError,
+  usedIdError,
 } from './entity-errors.js'
 import { causeHeaders, DueReminder, EntityReminders } from './entity-reminders.js'
 import { type EntityType, encodeInPool, encodeValue, requireRoom } from './entity-type.js'
@@ -24,7 +25,7 @@ import { interruptedError } from './interruptions.js'
 import type { LocalAnswers } from './routing/local-answers.js'
 import type { EntityMessage } from './routing/messages.js'
 import type { Proof } from './routing/relay-inbox.js'
-import type { AnswerHeaders, EventHeaders, MessageId } from './storage/entity-state.js'
+import { type AnswerHeaders, type EventHeaders, type MessageId, storedMethod } from './storage/entity-state.js'
 import type { KeyEntry } from './storage/entry.js'
 import type { PartitionStore } from './storage/partition-store.js'
 import { calendarError, packChanges } from './storage/reminder-set.js'
@@ -300,6 +301,13 @@ export class Entity implements JournalStore, GuardedEntity {
     const { message } = handling
     const memory = this.entry.memory!
     const first = this.#once?.id === id ? this.#once : this.#moreOnce?.get(id)
+    if (message.id !== undefined) {
+      const usedBy = first === undefined ? memory.methodOf(message.id) : storedMethod(first.message.method)
+      if (usedBy !== undefined && usedBy !== storedMethod(message.method)) {
+        this.#reply(message, undefined, usedIdError(message.method, message.id, usedBy))
+        return true
+      }
+    }
     if (first !== undefined) {
       first.repeats ??= []
       first.repeats.push(message)
@@ -365,7 +373,7 @@ export class Entity implements JournalStore, GuardedEntity {
     const { store } = this.#shard
     const bytes = encodedAnswer(message.method, answer, this.entry, true)
     if (isError(bytes)) return this.#finish(handling, undefined, bytes)
-    const headers = { epoch: store.epoch, id: message.id, call: message.call }
+    const headers = { epoch: store.epoch, id: message.id, method: storedMethod(message.method), call: message.call }
     this.#shard.sendAnswer(this.entry, bytes, headers, 'append', (lost) =>
       this.#finish(handling, answer, lost && failedError(message.method, lost), true),
     )

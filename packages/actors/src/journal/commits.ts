@@ -142,6 +142,15 @@ export class Commits<State, Event> {
     return commit
   }
 
+  /** Adds a commit without events, for which all later waiters wait. Call it between commands. */
+  addBarrier(): JournalCommit<State, Event> | undefined {
+    if (this.#failure !== undefined) return undefined
+    this.begin()
+    this.#collected = new JournalCommit()
+    this.#collected.events = []
+    return this.end()
+  }
+
   /** Rolls back a failed command. */
   abort(error: Error): void {
     this.#state = this.#stateBefore as State

@@ -3,6 +3,7 @@ import { checkBoolean, checkCount, checkFunction, checkObject } from '../system/
 import { type ActorOptions, defineActor, isActorDefinition } from '../system/kernel/define-actor.js'
 import type { ActorDefinition } from '../system/kernel/definition.js'
 import { setUpJournaled } from './incarnation.js'
+import { checkInitial } from './initial-state.js'
 import type { AnyOptions, JournaledOptions } from './journaled-options.js'
 import { OwnJournal } from './own-journal.js'
 
@@ -52,6 +53,7 @@ function check(options: unknown): void {
   if (snapshotEvery !== undefined) checkCount(what, 'snapshotEvery', snapshotEvery)
   if (keepEvents !== undefined && typeof keepEvents !== 'boolean') checkCount(what, 'keepEvents', keepEvents, 0)
   if (given['reentrant'] !== undefined) checkBoolean(what, 'reentrant', given['reentrant'])
+  checkInitial(options as AnyOptions)
   checkVersion(what, given['version'] ?? 1, given['migrate'])
 }
 

@@ -2,6 +2,7 @@
 // immediately, and delays each answer until all events up to that command are durable.
 
 import { WalrusError } from '@walrus-log/core'
+import { callInNoContext } from '../runtime/async-context.js'
 import { type DurableState, WHEN_DURABLE } from '../runtime/scope.js'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
 import { DeferredAnswer } from '../system/kernel/deferred-answer.js'
@@ -227,6 +228,8 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
     if (this.#commits?.isCollecting) return code.apply(self, args)
     const cause = this.#store.currentCause()
     if (this.#store.reminders?.isObsolete(cause)) return undefined
+    // A replaced actor's state is stale, so neither an answer nor a refusal may leave before that is ruled out.
+    if (this.#store.mayBeReplaced?.()) this.#append(this.#require().addBarrier(), undefined, true)
     let result: unknown
     try {
       result = cause?.unanswered
@@ -387,7 +390,13 @@ class Persisting implements Waiter<unknown> {
     this.command = command
   }
 
+  /** One acknowledgement releases many commands, and has the async context of one of them. */
   release(state: unknown): void {
+    if (this.call === undefined) this.#release(state)
+    else callInNoContext(this.#release, this, state)
+  }
+
+  #release(state: unknown): void {
     if (propagation.isOn) this.#releaseInContext(state)
     else this.#incarnation.onDurable(this, state)
   }

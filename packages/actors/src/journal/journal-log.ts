@@ -10,6 +10,7 @@ import { withStoredMaps } from '../log/values/stored-map.js'
 import { activeTrace } from '../runtime/tracing/active-context.js'
 import type { ContextParts } from '../system/kernel/context-types.js'
 import type { JournalRecord, JournalRecords } from './recovery.js'
+import { TakeoverCheck } from './takeover-check.js'
 import { requireKnownVersion, type Versioned, type VersionHeaders, versionHeaders, versionOf } from './versions.js'
 
 /** Where and how a journal is stored. */
@@ -33,6 +34,7 @@ const TAIL_OFFSETS = 16
  */
 export class JournalLog {
   readonly name: string
+  readonly takeover: TakeoverCheck
   readonly #topic: Topic<unknown>
   readonly #producer: OwnProducer<unknown>
   readonly #version: VersionHeaders | undefined
@@ -58,6 +60,10 @@ export class JournalLog {
     this.#sequenceNext = producer.lastSequence + 1
     this.#offsetFirst = first
     this.offsetNext = next
+    this.takeover = new TakeoverCheck(topic, {
+      next: () => ({ offset: this.offsetNext, sequence: this.#sequenceNext }),
+      read: (from) => this.#read(from),
+    })
   }
 
   /** `onLost` is called if the topic loses records while the journal is open. */
@@ -69,7 +75,7 @@ export class JournalLog {
   ): Promise<JournalLog> {
     const topic = await openOwnedTopic(walrus, name, 'journal', { ...options, partitions: 1, codec: 'msgpack' })
     await refuseNewerJournal(topic, definition)
-    const producer = topic.producer({ producerId: name, partition: 0, trace: false })
+    const producer = topic.producerAsTopicOwner({ producerId: name, partition: 0, trace: false })
     try {
       // Fences earlier owners, including their appends in flight.
       await producer.ready()
@@ -118,11 +124,14 @@ export class JournalLog {
     )
   }
 
-  snapshot(storable: unknown): Promise<unknown> {
-    return this.#producer.append(storable, {
-      sequence: this.#take(1),
+  async snapshot(storable: unknown): Promise<void> {
+    const place = { offset: this.offsetNext, sequence: this.#take(1) }
+    this.takeover.openSnapshot = place
+    await this.#producer.append(storable, {
+      sequence: place.sequence,
       headers: { ...SNAPSHOT_HEADERS, ...this.#version },
     })
+    if (this.takeover.openSnapshot === place) this.takeover.openSnapshot = undefined
   }
 
   async trim(before: number): Promise<void> {

@@ -15,6 +15,8 @@ export interface JournalStore {
   currentCause(): EventCause | undefined
   /** Called before a handler, timer or hook runs. The result becomes the `command` of its trace. */
   beginCommand?(): object | undefined
+  /** Whether another actor may have written to the journal. An append of no events then finds out, and fails with `PRODUCER_FENCED` if so. */
+  mayBeReplaced?(): boolean
   /** Appends the events atomically, after all earlier ones. If an append fails, no later append of this incarnation is stored. */
   append(decision: CommandEvents): void
   /** Called when a handler has thrown and the actor is about to fail. */

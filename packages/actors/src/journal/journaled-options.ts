@@ -35,7 +35,10 @@ export interface JournaledOptions<P extends object, State, Event, Args> {
    * ignore it.
    */
   journal?: Choices<P, State, Args>['journal'] | undefined
-  /** The state before the first event, or a function that computes it from the arguments. */
+  /**
+   * The state before the first event, or a function that computes it from the arguments. Each actor, entity and restart gets its own copy.
+   * A value that holds class instances is copied through `snapshot` and `restore`.
+   */
   initial: State | ((args: Args) => State)
   /**
    * Returns the state after an event, as a new value. It must be pure, and accept every event that was ever persisted, because

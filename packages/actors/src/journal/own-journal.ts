@@ -2,6 +2,7 @@ import { checkName, isDenial, processWarning, WalrusError } from '@walrus-log/co
 import { performance } from '../runtime/timers.js'
 import { toError } from '../system/kernel/errors.js'
 import type { AnyContext } from './command-context.js'
+import { initialStateOf } from './initial-state.js'
 import { JournalLog } from './journal-log.js'
 import type { CommandEvents, JournalStore, Recovery } from './journal-store.js'
 import type { AnyOptions } from './journaled-options.js'
@@ -46,13 +47,13 @@ export class OwnJournal implements JournalStore {
   }
 
   async #recover(): Promise<Recovery> {
-    const { snapshotEvery = SNAPSHOT_EVERY, initial, restore = same, apply } = this.#options
+    const { snapshotEvery = SNAPSHOT_EVERY, restore = same, apply } = this.#options
     this.#opening = this.#open()
     const log = await this.#opening
     this.#log = log
     this.#apply = applyAt(log.name, apply)
     const recovered = await recover(log.records(), {
-      initial: () => (typeof initial === 'function' ? initial(this.#context.args) : initial),
+      initial: () => initialStateOf(this.#options, this.#context.args),
       restore,
       apply: this.#apply,
       migrate: (what, value, version) => migrateStored(this.#options, what, value, version),
@@ -75,9 +76,17 @@ export class OwnJournal implements JournalStore {
 
   onRefused(): void {}
 
+  mayBeReplaced(): boolean {
+    return this.#log!.takeover.isNeeded
+  }
+
   append(decision: CommandEvents): void {
     const { snapshotEvery = SNAPSHOT_EVERY } = this.#options
-    this.#log!.append(decision.events).then(
+    const log = this.#log!
+    if (decision.events.length === 0) return log.takeover.add(decision)
+    const appended = log.append(decision.events)
+    log.takeover.onAppending(appended)
+    appended.then(
       () => decision.settle(undefined),
       (error) => decision.settle(toError(error)),
     )

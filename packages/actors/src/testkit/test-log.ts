@@ -74,6 +74,8 @@ export class TestLog {
 export class TestTopic {
   /** @internal */
   readonly config = {}
+  /** @internal */
+  readonly parts = { client: { hasOtherWriters: false } }
   /** The records of all completed appends, except those that were trimmed. */
   readonly records: TestRecord[] = []
   /** The offset of each trim, in call order. */
@@ -99,7 +101,7 @@ export class TestTopic {
   }
 
   /** @internal */
-  producer(): TestProducer {
+  producerAsTopicOwner(): TestProducer {
     return new TestProducer(this)
   }
 
@@ -123,7 +125,7 @@ export class TestTopic {
   /** @internal */
   async *read({ from }: { from: number }) {
     for (const record of this.records.filter(({ offset }) => offset >= from)) {
-      yield Object.assign([record], { producerId: 7, baseOffset: record.offset })
+      yield Object.assign([record], { producerId: 7, baseOffset: record.offset, sequenceShift: 0 })
     }
   }
 }

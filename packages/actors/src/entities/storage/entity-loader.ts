@@ -1,6 +1,7 @@
 // Rebuilds an entity's state when it is activated: restores its newest stored state, then applies the events and answers that came after it.
 
 import { WalrusError } from '@walrus-log/core'
+import { initialStateOf } from '../../journal/initial-state.js'
 import { migrateStored, migrationError, versionOf } from '../../journal/versions.js'
 import type { FoundRecord, RecordLookup } from '../../log/read/record-lookup.js'
 import { isThenable } from '../../system/kernel/lifecycle.js'
@@ -143,20 +144,20 @@ export class EntityLoader {
   }
 }
 
-export function initialState({ options: { initial }, settings }: EntityType): unknown {
-  return typeof initial === 'function' ? initial(settings.args) : initial
+export function initialState({ options, settings }: EntityType): unknown {
+  return initialStateOf(options, settings.args)
 }
 
 /** Records a durable answer in an entity's state. Returns whether the state has changed. */
 export function noteAnswer(
   memory: EntityState,
-  { id, call }: AnswerHeaders,
+  { id, call, method }: AnswerHeaders,
   value: Uint8Array,
   limits: IdLimits,
   timeMs: number,
 ): boolean {
   const hasForgotten = call !== undefined && memory.noteAnswer(call, value, limits, timeMs)
-  return id === undefined ? hasForgotten : memory.noteAnswer(id, value, limits, timeMs)
+  return id === undefined ? hasForgotten : memory.noteAnswer(id, value, limits, timeMs, method)
 }
 
 function stateLost(name: string, offset: number): WalrusError {

@@ -3,8 +3,7 @@
 import { maxOf, pushAll } from '@walrus-log/core'
 import type { AnyOptions } from '../../journal/journaled-options.js'
 import { migrateStored, type VersionHeaders } from '../../journal/versions.js'
-import { CODECS } from '../../log/values/codec.js'
-import { unpack } from '../../log/values/msgpack.js'
+import { pack, unpack } from '../../log/values/msgpack.js'
 import { encodeInPool, encodeValue } from '../entity-type.js'
 import { OvertakenCalls, type StoredOvertaken } from './overtaken-calls.js'
 import { type IdLimits, RememberedAnswers, type StoredAnswer } from './remembered-answers.js'
@@ -17,6 +16,8 @@ export type MessageId = string | number
 /** The headers of an event, which identify its cause. */
 export type EventHeaders = VersionHeaders & {
   id?: MessageId
+  /** Set if the sender chose the id. See `storedMethod`. */
+  method?: string
   /** The number of events that the handler persisted before its first `await`. Set only on those events. */
   of?: number
   /** On events caused by a subscription's record: the record's source and its `SourcePosition`. */
@@ -39,6 +40,8 @@ export type AnswerHeaders = {
   epoch: number
   /** Set if the answer must be remembered for duplicates. */
   id?: string | undefined
+  /** Set with `id`. See `storedMethod`. */
+  method?: string | undefined
   /** The number of the inbox message that this record answers. */
   call?: number | undefined
   /** Set if the value is an error. */
@@ -65,6 +68,7 @@ export type StateHeaders = VersionHeaders & {
 /** A message that has stored events but no stored answer. */
 export interface PendingMessage {
   readonly timeMs: number
+  method?: string | undefined
   /** The data needed to recompute the answer. Undefined if that is impossible. */
   past: { before: unknown; events: Uint8Array[]; of: number } | undefined
 }
@@ -76,7 +80,15 @@ interface StoredDone {
   /** Earlier releases stored only the source and its highest offset. */
   sources: [string, number, SourceMark[]?][]
   overtaken?: StoredOvertaken
+  /** The methods of the ids in `begun`. */
+  methods?: [MessageId, string][]
 }
+
+/** Keeps the headers of an event within their bound. */
+const METHOD_LENGTH_MAX = 100
+
+/** The name of a method, as it is stored with a message's id. */
+export const storedMethod = (method: string): string => method.slice(0, METHOD_LENGTH_MAX).toWellFormed()
 
 /** How long a message with events but no answer is remembered. A sender that is still waiting after a crash resends it within this time. */
 const BEGUN_MS = 24 * 3_600_000
@@ -122,7 +134,7 @@ export class EntityState {
         : events.map((bytes) => encodeValue(migrateStored(options, 'event', unpack(bytes), version)))
     const memory = new EntityState(restore(value))
     if (done === undefined) return memory
-    const { answers, begun, sources, overtaken } = unpack(done) as StoredDone
+    const { answers, begun, sources, overtaken, methods = [] } = unpack(done) as StoredDone
     memory.overtaken = overtaken && OvertakenCalls.restore(overtaken, (bytes) => restore(unpack(bytes)))
     memory.#answers = new RememberedAnswers(answers)
     memory.#sources = new Map(sources.map(([source, offset, marks]) => [source, marks ?? withRecord([], { offset })]))
@@ -133,6 +145,7 @@ export class EntityState {
         return [id, { timeMs, past }]
       }),
     )
+    for (const [id, method] of methods) memory.#begun.get(id)!.method = method
     return memory
   }
 
@@ -152,15 +165,18 @@ export class EntityState {
       bytesLeft -= bytes?.length ?? 0
       return bytes
     }
-    for (const [id, { timeMs, past }] of this.#begun ?? []) {
+    for (const [id, { timeMs, past, method }] of this.#begun ?? []) {
       const isOld = nowMs - timeMs > BEGUN_MS
       if (isOld && typeof id === 'number') continue
       const before = past === undefined || isOld ? undefined : encodePast(past.before)
       stored.begun.push(before === undefined ? [id, timeMs] : [id, timeMs, before, past!.events, past!.of])
+      if (method === undefined) continue
+      stored.methods ??= []
+      stored.methods.push([id, method])
     }
     if (this.overtaken !== undefined) stored.overtaken = this.overtaken.store(encodePast)
     // Skip `encodeValue`: `stored` contains no `Map`, and searching for one would take most of the time.
-    const done = CODECS.msgpack.encode(stored)
+    const done = pack(stored, 'value')
     return { value: encodeInPool(snapshot(this.state), keyBytes + done.length), done }
   }
 
@@ -200,6 +216,11 @@ export class EntityState {
     return typeof id === 'string' ? this.#answers?.get(id) : undefined
   }
 
+  /** The method that has used the id. Undefined if none has, or if an earlier release stored the id. */
+  methodOf(id: string): string | undefined {
+    return this.#answers?.methodOf(id) ?? this.#begun?.get(id)?.method
+  }
+
   begunOf(id: MessageId): PendingMessage | undefined {
     return this.#begun?.get(id)
   }
@@ -210,7 +231,7 @@ export class EntityState {
 
   /** Records durable events and the `state` after them. A control record has no events. `timeMs` is omitted for new events. */
   noteEvents(headers: EventHeaders, events: readonly Uint8Array[], state: unknown, timeMs?: number): void {
-    const { id, of, source, overtakes } = headers
+    const { id, method, of, source, overtakes } = headers
     const before = this.state
     this.state = state
     if (headers.deleted === undefined) this.isDeleted = false
@@ -237,7 +258,7 @@ export class EntityState {
     const begun = this.#begun.get(id)
     if (begun === undefined) {
       const past = of === undefined ? undefined : { before, events: events.slice(), of }
-      this.#begun.set(id, { timeMs: timeMs ?? Date.now(), past })
+      this.#begun.set(id, { timeMs: timeMs ?? Date.now(), past, method })
     } else if (begun.past !== undefined && begun.past.events.length < begun.past.of) pushAll(begun.past.events, events)
     else begun.past = undefined
   }
@@ -246,7 +267,13 @@ export class EntityState {
    * Records a durable answer, and returns whether anything changed. A message that is identified by its number is never resent afterwards,
    * because its sender reads the answer first.
    */
-  noteAnswer(id: MessageId, answer: Uint8Array | undefined, limits: IdLimits, timeMs: number): boolean {
+  noteAnswer(
+    id: MessageId,
+    answer: Uint8Array | undefined,
+    limits: IdLimits,
+    timeMs: number,
+    method?: string,
+  ): boolean {
     const wasBegun = this.#begun?.has(id) ?? false
     // Drop the map with its last entry, because deleting that entry would allocate a new table.
     if (wasBegun && this.#begun!.size === 1) this.#begun = undefined
@@ -254,7 +281,7 @@ export class EntityState {
     if (typeof id === 'number') return this.#forgetOvertaken(id) || wasBegun
     this.expiresMs = undefined
     this.#answers ??= new RememberedAnswers()
-    this.#answers.add(id, answer!, limits, timeMs)
+    this.#answers.add(id, answer!, limits, timeMs, method)
     return true
   }
 

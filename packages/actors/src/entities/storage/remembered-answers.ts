@@ -1,5 +1,8 @@
-/** An id, its answer, and its time in seconds, which is omitted if equal to the previous entry's. Earlier releases store no time. */
-export type StoredAnswer = [id: string, answer: Uint8Array, seconds?: number]
+/**
+ * An id, its answer, its time in seconds and its method. Trailing members are omitted if equal to the previous entry's. Earlier releases
+ * store neither. An empty method is unknown.
+ */
+export type StoredAnswer = [id: string, answer: Uint8Array, seconds?: number, method?: string]
 
 /** How long ids are remembered. */
 export interface IdLimits {
@@ -30,9 +33,11 @@ export class RememberedAnswers {
 
   constructor(stored: readonly StoredAnswer[] = []) {
     let seconds = 0
-    for (const [id, answer, own] of stored) {
-      seconds = own ?? seconds
-      this.#put([id, answer, seconds])
+    let method = ''
+    for (const [id, answer, ownSeconds, ownMethod] of stored) {
+      seconds = ownSeconds ?? seconds
+      method = ownMethod ?? method
+      this.#put([id, answer, seconds, method])
     }
   }
 
@@ -44,10 +49,14 @@ export class RememberedAnswers {
     return this.#entries.get(id)?.[1]
   }
 
-  add(id: string, answer: Uint8Array, limits: IdLimits, timeMs: number): void {
+  methodOf(id: string): string | undefined {
+    return this.#entries.get(id)?.[3] || undefined
+  }
+
+  add(id: string, answer: Uint8Array, limits: IdLimits, timeMs: number, method = ''): void {
     this.delete(id)
     // Round the time up, so that no id is forgotten early.
-    this.#put([id, answer, limits.idsMs === 0 ? 0 : Math.ceil(timeMs / 1000)])
+    this.#put([id, answer, limits.idsMs === 0 ? 0 : Math.ceil(timeMs / 1000), method])
     this.forgetOld(limits, timeMs)
   }
 
@@ -70,11 +79,11 @@ export class RememberedAnswers {
   }
 
   store(): StoredAnswer[] {
-    let before: number | undefined = 0
+    let before: StoredAnswer = ['', new Uint8Array(0), 0, '']
     return Array.from(this.#entries.values(), (entry): StoredAnswer => {
-      if (entry[2] === before) return [entry[0], entry[1]]
-      before = entry[2]
-      return entry
+      const length = entry[3] !== before[3] ? 4 : entry[2] !== before[2] ? 3 : 2
+      before = entry
+      return entry.slice(0, length) as StoredAnswer
     })
   }
 
