@@ -96,21 +96,17 @@ export class SimulatedHosts {
       }
       releases.push(replace(prototype, name, call as never))
     }
-    // A file system that reads stubs lacks these calls.
+    // A file system that reads stubs lacks this call.
     const rawOf = (file: string): FileSystem | undefined => {
       const disk = this.#hostOf(file)?.fs
       return disk?.raw ?? disk
     }
-    const { makeUnsyncedDirectory, syncTogether } = prototype
+    const { makeUnsyncedDirectory } = prototype
     releases.push(
       replace(prototype, 'makeUnsyncedDirectory', (directory) => {
         const disk = rawOf(directory)
         if (disk === undefined) makeUnsyncedDirectory(directory)
         else disk.makeUnsyncedDirectory!(directory)
-      }),
-      replace(prototype, 'syncTogether', (unsynced) => {
-        const disk = rawOf(unsynced.directories[0])
-        return disk === undefined ? syncTogether(unsynced) : disk.syncTogether!(unsynced)
       }),
     )
     const locks = new Set<number>()

@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { RESERVE_FILE } from '#core/storage/disk-reserve.js'
-import type { FileSystem, OpenFile, Unsynced } from '#core/storage/file-system.js'
+import type { FileSystem, OpenFile } from '#core/storage/file-system.js'
 import { below, type Random } from './random.js'
 import { SimulatedDirectory } from './simulated-directory.js'
 import { SECTOR_BYTES, SimulatedFile } from './simulated-file.js'
@@ -292,15 +292,6 @@ export class SimulatedDisk implements FileSystem {
       throw systemError('ENOSPC', 'the disk is full')
     }
     this.#directory(path.dirname(directory)).set(path.basename(directory), new SimulatedDirectory())
-  }
-
-  /** Syncs in a random order, so that a crash may find any of them done. */
-  async syncTogether({ files, directories }: Unsynced): Promise<void> {
-    for (const left = [...files, ...directories]; left.length > 0;) {
-      const [name] = left.splice(below(this.#chance, left.length), 1)
-      if (directories.includes(name)) this.syncDirectory(name)
-      else this.open(name, 'write').sync()
-    }
   }
 
   syncDirectory(directory: string): void {

@@ -23,10 +23,6 @@ export function ailingDisk(disk: FileSystem, ailment: () => Ailment | undefined)
     list: failing(['EMFILE'], disk.list),
     makeDirectory: failing(['EMFILE'], disk.makeDirectory),
     makeUnsyncedDirectory: failing(['EACCES'], disk.makeUnsyncedDirectory!),
-    async syncTogether(unsynced) {
-      if (ailment() === 'EMFILE') throw systemError('EMFILE', unsynced.directories[0])
-      await disk.syncTogether!(unsynced)
-    },
     syncDirectory: failing(['EMFILE'], disk.syncDirectory),
     rename: failing(['EACCES'], disk.rename),
     remove: failing(['EACCES'], disk.remove),
