@@ -42,14 +42,12 @@ import {
 import { isInEntity } from '../../journal/tracing.js'
 import { refusedInDoubt } from '../../log/common/errors.js'
 import { pack, unpack } from '../../log/values/msgpack.js'
-import { findMember } from '../../log/values/opaque.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
-import { isOnSharedMemory } from '../../runtime/transfer.js'
 import { YoungMap } from '../../runtime/young-map.js'
 import type { ReplyTarget } from '../../system/kernel/asks.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
 import { isActorRef } from '../../system/kernel/ref.js'
-import { sharedWithEntityError } from '../../system/transport/hand-over.js'
+import { refuseSharedViews } from '../../system/transport/hand-over.js'
 import { areAllPlain } from '../../system/transport/sendable.js'
 import { unknownHandlerError } from '../entity-errors.js'
 import { encodeInPool } from '../entity-type.js'
@@ -196,7 +194,7 @@ export class InboxRoute extends EntityRoute {
     const ref = args.findIndex(isActorRef)
     if (ref >= 0)
       throw invalidOption(`args[${ref}]`, 'a value that another process can use (not a ref)', args[ref], method)
-    if (typeof mark !== 'object' && !areAllPlain(args)) refuseSharedViews(args)
+    if (typeof mark !== 'object' && !areAllPlain(args)) refuseSharedViews(args, 'args')
     const call = new InboxCall(this, replyTo)
     call.method = method
     call.keyBytes = Buffer.from(key)
@@ -454,10 +452,4 @@ export class InboxRoute extends EntityRoute {
     this.#closeSession()
     this.#follower.stop()
   }
-}
-
-/** The codec would store a copy, so the entity's writes would reach no one. */
-function refuseSharedViews(args: unknown[]): void {
-  const path = findMember((value) => ArrayBuffer.isView(value) && isOnSharedMemory(value), args)
-  if (path !== undefined) throw sharedWithEntityError(`args${path}`)
 }

@@ -4,12 +4,16 @@ import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
 import { bodyKindOf, bodyOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
+import { stepTo } from '../../runtime/messages/naming.js'
 import { isMarked, isOnSharedMemory, memoryOf, type SentAs } from '../../runtime/transfer.js'
 
 export type Binary = ArrayBufferLike | ArrayBufferView
 
 /** A moved buffer takes one byte of a mailbox for this many of its own, so that a mailbox also bounds moved memory. */
 export const MOVED_BYTES_PER_BYTE = 1024
+
+/** Bounds the depth of a search. The codec refuses deeper values. */
+const FIELD_LENGTH_MAX = 2000
 
 /** msgpackr has no number for a `Float16Array`, so it always travels as a body. */
 export const BODY_FLOAT16 = 101
@@ -45,6 +49,19 @@ export function handOverOf(value: Binary, as: SentAs): 'move' | 'move-copy' | 's
 export function sharedWithEntityError(field: string): WalrusError {
   const words = `${field} is shared memory, which an entity cannot store; send a copy of its content`
   return new WalrusError('INVALID_ARGUMENT', words, { field })
+}
+
+/** For values that a codec stores instead. It would store a copy of such a view, so the entity's writes would reach no one. */
+export function refuseSharedViews(value: unknown, field: string, seen: Set<object> = new Set()): void {
+  if (typeof value !== 'object' || value === null || seen.has(value) || field.length > FIELD_LENGTH_MAX) return
+  seen.add(value)
+  if (ArrayBuffer.isView(value)) {
+    if (isOnSharedMemory(value)) throw sharedWithEntityError(field)
+    return
+  }
+  const isList = Array.isArray(value) || types.isMap(value) || types.isSet(value)
+  for (const [key, member] of Object.entries(isList ? [...(value as Iterable<unknown>)] : value))
+    if (typeof member === 'object') refuseSharedViews(member, field + (isList ? `[${key}]` : stepTo(key)), seen)
 }
 
 /** Empties buffers whose content was copied, so that their sender sees the same as after a move. */
