@@ -10,6 +10,8 @@ export const REQUEST_BYTES_MAX = 65_536
 const EMPTY = Buffer.alloc(0)
 /** A reassembled body ends at a multiple of this, so that its trailing batches are aligned and need no copy. */
 const END_ALIGNMENT = 8
+/** Smaller chunks come with enough objects to start young collections, so their threads need not load `node:v8`. */
+const LARGE_CHUNK_BYTES = 16 * 1024
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   const textBytes = Buffer.byteLength(text)
@@ -39,7 +41,7 @@ export class FrameReader {
 
   /** Call only after `next` has returned undefined. */
   add(chunk: Buffer): void {
-    noteCopy(chunk.length)
+    if (chunk.length >= LARGE_CHUNK_BYTES) noteCopy(chunk.length)
     this.#chunk = chunk
     this.#position = 0
   }
