@@ -27,9 +27,10 @@ import type { Dispatcher } from './dispatch.js'
 import { refuseBackupAsDataDir } from './membership/adoption.js'
 import { readIdentity, refuseIfSecure } from './membership/identity.js'
 import { joinOrFound } from './membership/joining.js'
-import { LocalPeer, makeRoomToStart, PEER_NAME, starting } from './membership/local-peer.js'
+import { LocalPeer, PEER_NAME, starting } from './membership/local-peer.js'
 import { NodeMembership } from './membership/membership.js'
 import { Quorum } from './membership/quorum.js'
+import { withRoomToStart } from './membership/start-room.js'
 import { BEAT_MS, type FilledNodeOptions, hasSecret } from './options.js'
 import type { NodePhase, PartDependencies } from './part.js'
 import type { NodeSecurity } from './security/node-security.js'
@@ -63,17 +64,7 @@ export class NodeBase {
     fs.makeDirectory(directory)
     this.#lock = machine.lock(directory)
     try {
-      makeRoomToStart(fs, directory)
-      machine.ignoreInGitIfNew?.(directory)
-      requireKnownPartitions(fs, directory, true)
-      syncIfCopied(fs, directory)
-      const membership = new NodeMembership(machine, directory, settings)
-      replayWals(machine, directory)
-      const opening = 1 + Math.floor(machine.random() * (2 ** 32 - 1))
-      const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
-      openKnownPartitions(fs, directory, opening)
-      const watermarks = new WatermarkPlaces(directory, opening, openWatermarks(fs, directory, opened))
-      noteDurable(fs, directory)
+      const { membership, watermarks } = withRoomToStart(fs, directory, () => openFolder(machine, directory, settings))
       const pools = new PoolGauges((message, pool) => settings.onEvent?.({ type: 'pool-filling', pool, message }))
       this.mode = new SecurityMode(membership, security)
       this.connections = new ClientConnections({
@@ -187,6 +178,22 @@ export class NodeBase {
     if (this.#binding !== undefined) await this.#binding.close()
     this.#lock.release()
   }
+}
+
+/** Checks the node's locked folder, begins an incarnation, and replays the write-ahead logs. */
+function openFolder(machine: NodeMachine, directory: string, settings: FilledNodeOptions) {
+  const { fs } = machine
+  machine.ignoreInGitIfNew?.(directory)
+  requireKnownPartitions(fs, directory, true)
+  syncIfCopied(fs, directory)
+  const membership = new NodeMembership(machine, directory, settings)
+  replayWals(machine, directory)
+  const opening = 1 + Math.floor(machine.random() * (2 ** 32 - 1))
+  const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
+  openKnownPartitions(fs, directory, opening)
+  const watermarks = new WatermarkPlaces(directory, opening, openWatermarks(fs, directory, opened))
+  noteDurable(fs, directory)
+  return { membership, watermarks }
 }
 
 export interface NodeEnvironment {

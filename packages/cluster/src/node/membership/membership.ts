@@ -8,6 +8,7 @@ import { type Address, type Hello, type LinkRefusal, OTHER_CLUSTER, VERSIONS } f
 import { type FilledNodeOptions, hasSecret } from '../options.js'
 import { beginIncarnation, featureError, type NodeIdentity, writeIdentity } from './identity.js'
 import { OLDER_COPY, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
+import { withRoomToStart } from './start-room.js'
 
 /** The part of the failure detector that is needed to handle a second process with a member's id. */
 export interface Peers {
@@ -71,7 +72,12 @@ export class NodeMembership {
 
   remember(change: Partial<NodeIdentity>): void {
     this.assume(change)
-    if (!this.#isOlderCopy) writeIdentity(this.#machine.fs, this.directory, this.#identity)
+    if (this.#isOlderCopy) return
+    const { fs } = this.#machine
+    const write = (): void => writeIdentity(fs, this.directory, this.#identity)
+    // Until the parts are assembled, a failed write ends the start. Later callers retry, or do without.
+    if (this.catalog === undefined) withRoomToStart(fs, this.directory, write)
+    else write()
   }
 
   /** Like `remember`, but without writing `node.json`. */
