@@ -1,6 +1,6 @@
 # Three nodes on one host: docker compose -f deploy/compose.yaml up --build --detach
 # The cluster survives the loss of a container or a volume, but not of the host. Clients connect to ports 8081 to 8083.
-# The first start creates the cluster's secret in the volume `secret`. Give each application a token:
+# The first start creates the cluster, and its secret in the volume `secret`. Give each application a token:
 #   docker compose -f deploy/compose.yaml exec -T node1 walrus token create shop --admin '*' --group '*' > shop.token
 # For applications in containers on the same network, omit --client-advertise and connect to node1:8080.
 # Clients on the host use only the published ports. To let them reach the data threads too, see docs/operating/scaling.md.
@@ -29,15 +29,17 @@ x-node: &node # No `image`: services are built in parallel, and builds that writ
     start_period: 30s
 
 services:
-  # The image's WALRUS_SECRET_FILE names this file.
+  # The image's WALRUS_SECRET_FILE names this file. Only the start that creates it may create a cluster.
   secret:
     build: *build
-    entrypoint: [sh, -c, "test -e /etc/walrus/secret || walrus secret create /etc/walrus/secret"]
-    volumes: [secret:/etc/walrus]
+    entrypoint:
+      - sh
+      - -c
+      - test -e /etc/walrus/secret || { walrus cluster create --data-dir /data; walrus secret create /etc/walrus/secret; }
+    volumes: [data1:/data, secret:/etc/walrus]
   node1:
     <<: *node
-    # Without --join, this node creates the cluster. Once node2 has joined, add `--join node2:6000`, so that it never creates a second one.
-    command: --node-id 1 --raft-advertise-host node1 --client-advertise 127.0.0.1:8081
+    command: --node-id 1 --raft-advertise-host node1 --client-advertise 127.0.0.1:8081 --join node2:6000
     volumes: [data1:/data, secret:/etc/walrus:ro]
     ports: ["127.0.0.1:8081:8080"]
   node2:

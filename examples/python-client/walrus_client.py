@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import re
 import secrets
@@ -136,10 +137,22 @@ class Cluster:
             time.sleep(0.05)
 
     def call_any(self, name: str, *arguments: Any) -> Any:
+        if self._id is None and len(set(self._seeds)) > 1:
+            self._id = self._choose_cluster()
         addresses = self._seeds + list(self.nodes.values())
         address = addresses[next(self._turns) % len(addresses)]
         self.nodes.update({node["id"]: (node["host"], node["port"]) for node in self.call(address, "nodes")})
         return self.call(address, name, *arguments)
+
+    def _choose_cluster(self) -> str:
+        """A node that is alone may have founded its cluster on an empty disk, so it counts only if two addresses lead to it."""
+        lone = set()
+        for address in dict.fromkeys(self._seeds):
+            with contextlib.suppress(OSError), contextlib.closing(Connection(address, self._tls, self._token)) as connection:
+                if len(connection.call("nodes")) > 1 or connection.cluster_id in lone:
+                    return connection.cluster_id
+                lone.add(connection.cluster_id)
+        raise ConnectionError("no node answers, or only one that is in no cluster with the other addresses")
 
     def call(self, address: tuple[str, int], name: str, *arguments: Any) -> Any:
         if address not in self._connections:

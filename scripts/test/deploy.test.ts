@@ -19,10 +19,10 @@ it('every template gives its nodes the secret, and none allows plain connections
 })
 
 it.skipIf(process.platform === 'win32')(
-  'Compose creates the secret on the first start, and keeps it afterwards',
+  'Compose creates the secret and the cluster on the first start only',
   () => {
     const cwd = temporaryDirectory()
-    const script = /\[sh, -c, "(.*)"\]/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '')
+    const script = /- (test -e .*)/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '').replace('/data', 'data')
     const start = (): string => {
       const shell = `walrus() { "$NODE" "$COMMAND" "$@"; }; ${script}`
       expect(
@@ -32,7 +32,11 @@ it.skipIf(process.platform === 'win32')(
     }
     const secret = start()
     expect(secret).toMatch(/^wsk1\./)
+    expect(JSON.parse(fs.readFileSync(path.join(cwd, 'data/node-1/node.json'), 'utf8'))).toMatchObject({ mayFound: true })
+    fs.rmSync(path.join(cwd, 'data'), { recursive: true })
     expect(start()).toBe(secret)
+    expect(fs.existsSync(path.join(cwd, 'data'))).toBe(false)
+    expect(read('compose.yaml').match(/^ +command: .* --join /gm)).toHaveLength(3)
   },
 )
 

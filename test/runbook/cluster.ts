@@ -25,7 +25,7 @@ export const TIERED: Variant = { name: 'a cluster with a store and a secret', ha
 
 export const STORE = 's3://bucket/cluster'
 
-const FIRST_NODES = section('cluster.md', 'Start three nodes').blockCommands
+const [CREATE, ...FIRST_NODES] = section('cluster.md', 'Start three nodes').blockCommands
 const FIRST_TOKEN = section('security.md', 'Give each application a token').command(
   'walrus token create billing --consume',
 )
@@ -52,7 +52,7 @@ export class Nodes {
   /** Starts three nodes, and runs the first round of the workload. */
   static async create(site: Site, variant: Variant): Promise<Nodes> {
     const nodes = new Nodes(site, variant)
-    if (variant.hasSecret) await site.run('walrus secret create ./secret')
+    await nodes.prepare()
     await nodes.start(1, 2, 3)
     await nodes.createToken()
     const application = await nodes.application()
@@ -60,6 +60,12 @@ export class Nodes {
     await application.work()
     if (variant.hasStore) await nodes.untilUploaded(5000)
     return nodes
+  }
+
+  /** Runs the commands that precede a cluster's first start. */
+  async prepare(): Promise<void> {
+    if (this.variant.hasSecret) await this.site.run('walrus secret create ./secret')
+    await this.site.run(CREATE)
   }
 
   /** Each node has its own copy of the secret, `secretN`. The operator's is `secret`. */

@@ -86,9 +86,8 @@ onClusters((procedure) => {
       await nodes.work()
       await nodes.stop(1)
       site.shell('cp -a disk1 older1; mv disk1 unmounted1; mkdir disk1')
-      // The node was started without --join, so it may bootstrap its own cluster before an existing member contacts it.
-      const { code, stderr } = await (await nodes.spawn(1)).ended
-      expect([code, stderr]).toEqual([2, expect.stringMatching(/mount (that|its) disk/)])
+      const { code, stdout, stderr } = await (await nodes.spawn(1)).ended
+      expect([code, stdout, stderr]).toEqual([2, '', expect.stringContaining('mount that disk')])
       site.shell('rm -r disk1; mv unmounted1 disk1')
       await nodes.start(1)
       await nodes.work()

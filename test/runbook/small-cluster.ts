@@ -24,7 +24,7 @@ export async function expectTrips(nodes: Nodes, from: number, to: number): Promi
 /** Starts nodes with `TRIPS` trips. */
 export async function startCluster(site: Site, variant: Variant, ids = [1]): Promise<Nodes> {
   const nodes = new Nodes(site, variant)
-  if (variant.hasSecret) await site.run('walrus secret create ./secret')
+  await nodes.prepare()
   await nodes.start(...ids)
   const flags = `--replicas ${ids.length}${variant.hasStore ? ' --local-retention-bytes 0' : ''}`
   await nodes.run(`walrus topic create trips --codec utf8 --segment-entries ${SEGMENT} ${flags}`)

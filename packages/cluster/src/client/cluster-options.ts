@@ -76,7 +76,8 @@ export interface JoinOptions extends ConnectOptions {
    */
   kafkaOffsetsRetentionMs?: number | undefined
   /**
-   * Raft addresses of existing members, as `HOST:PORT`. Without any, a node with an empty directory starts a new cluster. Default: none.
+   * Raft addresses of existing members, as `HOST:PORT`. Without any, a node with an empty directory starts a new cluster. In a
+   * cluster of several nodes, give every node an address, and prepare the first one's directory with `walrus cluster create`. Default: none.
    */
   join?: readonly string[] | undefined
   /** Raft addresses at which to look for the members if all of them have moved. Default: none. */

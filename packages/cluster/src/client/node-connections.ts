@@ -6,8 +6,9 @@ import type { KnownNode, NodeCalls } from '../net/calls/node-calls.js'
 import type { CallOptions, OpenCalls } from '../net/calls/open-calls.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Links, LinksOptions } from '../net/links.js'
+import { SeedChoice } from '../net/seed-choice.js'
 import { OPENING } from '../net/wire/binary-protocol.js'
-import type { Address, Hello } from '../net/wire/messages.js'
+import type { Address, Hello, LinkRefusal } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
 /** How long a call may make no progress. This is longer than a node's own timeout, so no answer can be expected after that. */
@@ -50,6 +51,10 @@ export class NodeConnections {
   readonly #remembered: readonly Address[]
   readonly #links: Links
   readonly #identity: ClusterIdentity
+  /** Set until a client with several seeds has chosen its cluster. Meanwhile it dials only one seed at a time. */
+  #choice: SeedChoice | undefined
+  /** The last greeting during that choice. */
+  #greeting: Hello | undefined
   #nodes: readonly KnownNode[] = []
   #discovering: Promise<void> | undefined
   /** Connection attempts in progress that check whether a node still refuses this client. */
@@ -77,7 +82,18 @@ export class NodeConnections {
     this.#given = seeds
     this.#remembered = identity.addresses.filter((address) => !given.has(nameOf(address)))
     this.#identity = identity
-    this.#links = clientLinks(machine, identity, onUnreachable, credentials)
+    if (identity.id === '' && given.size > 1) this.#choice = new SeedChoice(seeds)
+    const check = (hello: Hello, address: Address): LinkRefusal | undefined => {
+      if (this.#choice === undefined) return identity.check(hello, address)
+      this.#greeting = hello
+      return undefined
+    }
+    this.#links = clientLinks(machine, { check }, onUnreachable, credentials)
+  }
+
+  /** Why this client has not settled for the only node that answers. */
+  get refusal(): WalrusError | undefined {
+    return this.#choice?.refusal
   }
 
   get #seeds(): readonly Address[] {
@@ -169,16 +185,19 @@ export class NodeConnections {
 
   /** Asks the next seed address for the list of nodes. */
   #discover(): Promise<void> {
-    this.#discovering ??= this.#links
-      .at(this.#seeds[this.#turn++ % this.#seeds.length], { opening: OPENING })
+    if (this.#discovering !== undefined) return this.#discovering
+    const seed = this.#seeds[this.#turn++ % this.#seeds.length]
+    this.#discovering = this.#links
+      .at(seed, { opening: OPENING })
       .nodes()
       .then(
         (nodes) => {
           this.#failures = 0
-          this.#learn(nodes)
+          if (this.#accepts(seed, nodes)) this.#learn(nodes)
         },
         (error) => {
           this.#failures++
+          this.#choice?.failed(seed, systemErrorCode(error) === 'UNTRUSTED_NODE')
           if (systemErrorCode(error) === 'UNAUTHENTICATED') throw error
           throw this.#denialOfAll() ?? (isDenial(error) ? notConnectedError(error.message) : error)
         },
@@ -187,6 +206,15 @@ export class NodeConnections {
         this.#discovering = undefined
       })
     return this.#discovering
+  }
+
+  /** Binds the client to the cluster of the seed that has listed these nodes, unless it must go on looking. */
+  #accepts(seed: Address, nodes: readonly KnownNode[]): boolean {
+    if (this.#choice === undefined) return true
+    const greeting = this.#greeting!
+    if (!this.#choice.accepts(seed, greeting.cluster, nodes.length)) return false
+    this.#choice = undefined
+    return this.#identity.check(greeting, seed) === undefined
   }
 
   /** Returns a denial if most known nodes refuse this client. If no node is known, returns any seed's denial once all seeds have been tried. */

@@ -12,7 +12,7 @@ const ADDRESSES_BYTES_MAX = 8 * 1024
 const OTHERS_MAX = 64
 
 /**
- * The cluster that a client belongs to, which is that of the first node to greet it. Node ids and addresses cannot identify a cluster,
+ * The cluster that a client belongs to, which is that of the first greeting that it checks. Node ids and addresses cannot identify a cluster,
  * because most clusters have a node 1 on the default port.
  *
  * The id is kept in shared memory, so that it outlives the thread that owns the connections. It is written once, before a second thread

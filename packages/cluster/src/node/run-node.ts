@@ -45,11 +45,7 @@ export async function runNode(
     const message = `${bothNames(field)} needs a port to listen on; add ${bothNames('kafkaPort')}`
     throw new WalrusError('INVALID_ARGUMENT', message, { field })
   }
-  if (/^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(settings.dataDir)) {
-    const message =
-      "a node's data directory must be on a local disk; name an object store with --store, or the option store"
-    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
-  }
+  requireLocalDataDir(settings.dataDir)
   const options: FilledNodeOptions = {
     ...settings,
     peers: initialPeers,
@@ -85,8 +81,15 @@ export async function runNode(
   }
 }
 
+export function requireLocalDataDir(dataDir: string): void {
+  if (!/^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(dataDir)) return
+  const message =
+    "a node's data directory must be on a local disk; name an object store with --store, or the option store"
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
+}
+
 /** Warns if a new node's data directory has a log or backup that the operator may have meant to adopt. Sharing the directory is allowed. */
-function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
+export function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
   const [log, own] = [path.join(dataDir, 'default'), path.join(dataDir, `node-${nodeId}`)]
   // The trailing separator matches only a folder, because adoption leaves a file with the same name.
   if (existsSync(own) || !existsSync(`${log}${path.sep}`)) return []

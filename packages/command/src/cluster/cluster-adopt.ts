@@ -30,7 +30,7 @@ export function addAdopt(cluster: Command, { stdout, stderr }: CommandContext, a
         const topics = adopt(thisMachine, { dataDir: path.resolve(dir), namespace, node: nodeId, partial, onWarning })
         const count = topics.filter(({ name }) => !isInternalTopic(name)).length
         stdout.line(
-          `${path.join(dir, namespace)} is now node ${nodeId}, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it with this command, and then join other nodes to it:`,
+          `${path.join(dir, namespace)} is now node ${nodeId}, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it with this command, plus --join with another node's address if you add more:`,
         )
         stdout.line(`walrus serve --node-id ${nodeId} --data-dir ${shellWord(dir)}`)
         return EXIT_OK

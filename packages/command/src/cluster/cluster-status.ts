@@ -11,7 +11,7 @@ import { jsonOfResponse } from '../output/json-keys.js'
 import { count } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
-import { ALIVE_S, type ClusterOptions, clusterOption, isFinal, nodeAt, WAIT_NOTICE_MS } from '../text-protocol/ask.js'
+import { ALIVE_S, type ClusterOptions, clusterOption, chooseNode, isFinal, type NodeOptions, nodeAt, WAIT_NOTICE_MS } from '../text-protocol/ask.js'
 import { type ClusterHealth, exitCodeOfHealth, healthOf, refusalText } from './cluster-health.js'
 import { securityLines } from './security-text.js'
 
@@ -60,14 +60,20 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 /** Gets the status from the first node that responds. */
 async function fetchHealth({ cluster: nodes, credentials }: ClusterOptions, timeout = ALIVE_S): Promise<ClusterHealth> {
+  const healthAt = async ({ cluster }: Pick<NodeOptions, 'cluster'>): Promise<ClusterHealth> =>
+    healthOf(await (await nodeAt({ cluster, credentials, timeout })).status())
   let failure: unknown
   for (const cluster of nodes) {
     try {
-      return healthOf(await (await nodeAt({ cluster, credentials, timeout })).status())
+      const health = await healthAt({ cluster })
+      if (health.nodes.length > 1 || nodes.length === 1) return health
     } catch (error) {
       if (isFinal(error) || !isWalrusError(error)) throw error
       if (!isDenial(failure)) failure = error
+      continue
     }
+    // A lone node may not be the cluster that the other addresses lead to.
+    return healthAt(await chooseNode({ cluster: nodes, credentials, timeout }))
   }
   throw failure
 }

@@ -15,6 +15,7 @@ import {
   nodeAt,
   timeoutOption,
 } from '../text-protocol/ask.js'
+import { addCreate } from './cluster-create.js'
 import { addRebalance } from './cluster-rebalance.js'
 import { addRescue } from './cluster-rescue.js'
 import { addSecure } from './cluster-secure.js'
@@ -23,6 +24,7 @@ import { addTakeover } from './cluster-takeover.js'
 
 export function addCluster(program: Command, context: CommandContext, action: CommandAction): Command {
   const cluster = program.command('cluster').description('inspect and administer a cluster')
+  addCreate(cluster, context, action)
   addClusterStatus(cluster, context, action)
   const nodeCommand = (name: string, description: string) =>
     cluster

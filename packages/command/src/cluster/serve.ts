@@ -59,7 +59,7 @@ function parseZone(text: string): string {
 export function addServe(program: Command, context: CommandContext, action: CommandAction): Command {
   return program
     .command('serve')
-    .description('run a node of a cluster; the first node creates the cluster, the others join it')
+    .description('run a node of a cluster; without --join, a node with an empty directory creates one')
     .addOption(
       new Option('--node-id <id>', 'id of the node, unique in its cluster')
         .argParser(countFrom(1, NODE_ID_MAX))

@@ -2,8 +2,10 @@
 
 import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
 import type { NodeCalls } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
+import { SeedChoice } from '@walrus-log/cluster/internal/net/seed-choice.js'
 import { REQUEST_BYTES_MAX } from '@walrus-log/cluster/internal/net/wire/frame-reader.js'
 import type { Credentials } from '@walrus-log/cluster/internal/security/access.js'
+import type { NodeMetrics } from '@walrus-log/cluster/internal/text/handler.js'
 import { type Address, TextClient } from '@walrus-log/cluster/internal/text/text-client.js'
 import { isWalrusError, type Remote, WalrusError } from '@walrus-log/core'
 import { Argument, type Command, Option } from 'commander'
@@ -110,25 +112,35 @@ async function printAnswer(
 }
 
 /**
- * Returns the first node that responds. The probe changes nothing, and the real request is sent only once, because repeating it at a second
- * node could execute it twice.
+ * Returns the first node that responds, and that `SeedChoice` accepts. The probe changes nothing, and the real request is sent only once,
+ * because repeating it at a second node could execute it twice.
  */
 export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> {
   if (options.cluster.length === 1) return { ...options, cluster: options.cluster[0] }
   const reasons: string[] = []
+  const choice = new SeedChoice(options.cluster)
   let denial: unknown
+  let lone: { cluster: Address; members: string } | undefined
   for (const cluster of options.cluster) {
     try {
-      await probe({ ...options, cluster })
-      return { ...options, cluster }
+      const { nodes } = (JSON.parse(await probe({ ...options, cluster })) as NodeMetrics).membership_config.membership
+      // The text protocol has no cluster id, so the members' Raft addresses stand for it.
+      const members = JSON.stringify(nodes)
+      if (choice.accepts(cluster, members, Object.keys(nodes).length)) return { ...options, cluster }
+      if (Object.keys(nodes).length === 1) lone = { cluster, members }
+      else reasons.push(`${nameOf(cluster)} is starting`)
     } catch (error) {
       if (isFinal(error)) throw error
+      choice.failed(cluster, isDenial(error))
       if (isDenial(error)) denial ??= error
       const isSilent = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME'
       const [reason] = (error as Error).message.replace(/^[A-Z_]+: /, '').split('; ')
       reasons.push(isSilent ? `${nameOf(cluster)} does not answer` : reason)
     }
   }
+  // The addresses after a lone node may have turned out to be foreign.
+  if (lone !== undefined && choice.accepts(lone.cluster, lone.members, 1)) return { ...options, cluster: lone.cluster }
+  if (choice.refusal !== undefined) throw choice.refusal
   if (denial !== undefined) throw denial
   const message = `none of these nodes answers, and nothing was done: ${reasons.join('; ')}; start one, or name others with --cluster`
   throw new WalrusError('NOT_CONNECTED', message)

@@ -51,7 +51,7 @@ export async function requireSameCluster(
 /** Outgoing links to client ports, for a command or a client. With `security` instead of `credentials`, they can call Raft ports. */
 export function clientLinks(
   machine: NodeMachine,
-  identity: ClusterIdentity,
+  identity: Pick<ClusterIdentity, 'check'>,
   onUnreachable: LinksOptions['onUnreachable'] = () => {},
   credentials?: Credentials,
   security?: LinksOptions['security'],

@@ -1,9 +1,9 @@
 import path from 'node:path'
 import { type FileSystem, missingFeatures, publishFile, readWholeFile, TopicStore, WalrusError } from '@walrus-log/core'
-import type { Machine } from '../../machine.js'
+import type { Machine, NodeMachine } from '../../machine.js'
 import type { SecurityNote } from '../../metadata/catalog.js'
 import type { NodeAddresses } from '../../net/wire/messages.js'
-import { isAdopted } from './adoption.js'
+import { isAdopted, refuseBackupAsDataDir } from './adoption.js'
 
 const IDENTITY_FILE = 'node.json'
 const IDENTITY_BYTES_MAX = 64 * 1024
@@ -17,6 +17,8 @@ export interface NodeIdentity {
   cluster: string
   /** Whether this node founded the cluster. */
   isFounder: boolean
+  /** Set by `walrus cluster create`, until the node has founded its cluster. */
+  mayFound?: true | undefined
   /** Incremented at each start. */
   generation: number
   /** The last known addresses of the nodes. */
@@ -75,6 +77,29 @@ export function beginIncarnation(machine: Machine, directory: string, node: numb
   return next
 }
 
+/**
+ * Lets the node's next start found a cluster, even if it has an address to join. That permission is on the disk, and is lost with the disk,
+ * so the same command line never founds a second cluster. Throws if the node already has a cluster.
+ */
+export function prepareFounder(machine: NodeMachine, dataDir: string, node: number): void {
+  const { fs } = machine
+  const directory = path.join(dataDir, `node-${node}`)
+  refuseBackupAsDataDir(fs, directory)
+  fs.makeDirectory(directory)
+  const lock = machine.lock(directory)
+  try {
+    machine.ignoreInGitIfNew?.(directory)
+    const identity = readIdentity(fs, directory) ?? newIdentity(machine, directory, node)
+    if (identity.cluster !== '') {
+      const message = `${directory} already belongs to a cluster; start its node, or choose another directory`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
+    }
+    writeIdentity(fs, directory, { ...identity, mayFound: true })
+  } finally {
+    lock.release()
+  }
+}
+
 /** Throws if the node's cluster is secure. Call this if the node was started without a secret. */
 export function refuseIfSecure(identity: NodeIdentity | undefined, directory: string): void {
   if (identity?.security?.isSecure) throw secretMissing(directory)
@@ -119,6 +144,7 @@ export function readIdentity(fs: FileSystem, directory: string): NodeIdentity | 
       isPruned,
       features = isPruned === true ? ['pruning'] : undefined,
       isContested,
+      mayFound,
     } = JSON.parse(text) as NodeIdentity & { isPruned?: boolean }
     if (Number.isSafeInteger(node) && Number.isSafeInteger(generation) && typeof disk === 'string') {
       const identity = {
@@ -133,6 +159,7 @@ export function readIdentity(fs: FileSystem, directory: string): NodeIdentity | 
         ...(Number.isSafeInteger(stamp) && { stamp: stamp! }),
         ...(Array.isArray(features) && { features }),
         ...(isContested === true && { isContested }),
+        ...(mayFound === true && { mayFound }),
       }
       if (security === undefined) return identity
       if (typeof security.isSecure === 'boolean' && Number.isSafeInteger(security.version))

@@ -17,7 +17,7 @@ import type { DiskStamp } from './disk-stamp.js'
 import type { NodeMembership } from './membership.js'
 import { otherDisk, storeMismatch } from './node-admission.js'
 
-/** How long an empty node without `join` waits for an existing cluster to contact it, before it founds one. */
+/** How long a node waits for an existing cluster to contact it, before it founds one. */
 const FOUNDING_MS = 1000
 const RETRY_MS = 200
 /** The retry interval for an unanswered announcement. */
@@ -31,7 +31,7 @@ export async function joinOrFound(
   membership: NodeMembership,
   links: Links,
 ): Promise<void> {
-  const { nodeId, join, peers, onEvent, signal } = options
+  const { join, peers, onEvent, signal } = options
   requireReachable(own.host, join)
   if (membership.identity.isContested) {
     // At the last start, another cluster claimed this node (see `contest`). Before serving, give that cluster time to do so again.
@@ -44,11 +44,7 @@ export async function joinOrFound(
   // Check the cluster of the node at `join` only if this node is alone. Otherwise a mismatch is more likely the other node's fault.
   if (membership.identity.cluster !== '')
     return membership.isAlone ? requireSameCluster(join, membership, links) : undefined
-  if (join.length > 0) {
-    if (isAdopted(machine.fs, membership.directory)) {
-      const message = `${membership.directory} has an adopted log, which founds its own cluster; start this node without --join, and have the others join it`
-      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
-    }
+  if (!membership.mayFound) {
     const joined = await joinCluster({
       machine,
       links,
@@ -61,13 +57,23 @@ export async function joinOrFound(
     return
   }
   // The members may not know this address, so contact them. Their greetings show whether they have a cluster.
-  await Promise.allSettled([pause(machine, FOUNDING_MS), ...peers.map((peer) => links.at(peer).places({}))])
-  if (membership.isKnownElsewhere) {
-    const message = `${membership.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
-    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
-  }
+  const asked = [...join, ...peers].map((peer) => links.at(peer).places({}))
+  await Promise.allSettled([pause(machine, FOUNDING_MS), ...asked])
+  if (membership.isKnownElsewhere) throw existingClusterError(machine, membership)
   const security = isTlsOnly(options) && { security: { isSecure: true, version: 0 } }
-  membership.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
+  const cluster = machine.randomBytes(8).toString('hex')
+  membership.remember({ cluster, isFounder: true, mayFound: undefined, ...security })
+}
+
+/** The error of a node that was about to found a cluster, but has met a member of one. */
+function existingClusterError({ fs }: Machine, { directory, identity }: NodeMembership): WalrusError {
+  const { node, mayFound } = identity
+  let message = `${directory} is empty, but the cluster already has a node ${node} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${node}'`
+  if (isAdopted(fs, directory))
+    message = `${directory} has an adopted log, which founds its own cluster, but the other nodes already have one; start them with empty directories, and have them join this node`
+  else if (mayFound)
+    message = `${directory} was prepared to found a cluster, but the other nodes already have one; to join it, remove that folder, and start the node again`
+  return new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
 }
 
 /** Throws if the cluster's members could not reach a joining node at `host`. */

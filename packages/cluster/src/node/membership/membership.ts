@@ -6,6 +6,7 @@ import type { Catalog } from '../../metadata/catalog.js'
 import { nameOf } from '../../net/addresses.js'
 import { type Address, type Hello, type LinkRefusal, OTHER_CLUSTER, VERSIONS } from '../../net/wire/messages.js'
 import { type FilledNodeOptions, hasSecret } from '../options.js'
+import { isAdopted } from './adoption.js'
 import { beginIncarnation, featureError, type NodeIdentity, writeIdentity } from './identity.js'
 import { OLDER_COPY, refusalOf, storeMismatch, storeNeeded } from './node-admission.js'
 import { withRoomToStart } from './start-room.js'
@@ -35,7 +36,9 @@ export class NodeMembership {
   #featuresOnDisk: readonly string[]
   /** The nodes whose last greeting was refused, with the features in use that they lack. */
   readonly outdated = new Map<number, string[]>()
-  /** True if the directory is empty, but an existing cluster already has a node with this id. */
+  /** Whether this node founds a cluster if it has none: it has no address to join, or an operator has prepared its directory. */
+  readonly mayFound: boolean
+  /** True if this node was about to found a cluster, but has met a node of an existing one. */
   isKnownElsewhere = false
   /** The last refusal from another node. Nodes keep redialling, so repeats are not reported. */
   #refusal: string | undefined
@@ -52,6 +55,7 @@ export class NodeMembership {
     this.#options = options
     this.#identity = beginIncarnation(machine, directory, options.nodeId, hasSecret(options))
     this.#featuresOnDisk = this.#identity.features ?? []
+    this.mayFound = options.join.length === 0 || this.#identity.mayFound === true || isAdopted(machine.fs, directory)
     this.excluded.catch(() => {})
     const { store, stamp } = this.#identity
     this.#began = { start: machine.randomBytes(8).toString('hex'), ...(stamp !== undefined && { stamp }) }
@@ -114,7 +118,7 @@ export class NodeMembership {
     const { node, disk, cluster } = this.#identity
     if (cluster === '' && hello.disk === disk)
       return { reason: "the address to join is this node's own; pass the address of a cluster member", isFinal: false }
-    if (cluster === '' && hello.cluster !== '' && this.#options.join.length === 0) {
+    if (cluster === '' && hello.cluster !== '' && this.mayFound) {
       this.isKnownElsewhere = true
       return { reason: `node ${node} belongs to no cluster yet`, isFinal: false }
     }

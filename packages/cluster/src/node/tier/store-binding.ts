@@ -81,7 +81,7 @@ export class StoreBinding {
     const { cluster, store } = this.#membership.identity
     const { url, endpoint } = this.thread
     if (store?.isActive && id !== store.id) throw refused(storeNeeded(this.#options.nodeId, store.url))
-    const isJoining = cluster === '' && this.#options.join.length > 0
+    const isJoining = cluster === '' && !this.#membership.mayFound
     if (id !== undefined && !isJoining && !isStoreOf(id, cluster))
       throw refused(
         `${url} belongs to another cluster; give this one an empty prefix, or join that one with --join. If this node is a member of it, mount its disk`,
