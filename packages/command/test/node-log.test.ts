@@ -1,6 +1,6 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, constants, existsSync, openSync, readFileSync, readSync } from 'node:fs'
+import { closeSync, constants, existsSync, mkdirSync, openSync, readFileSync, readSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -85,8 +85,11 @@ test('a log file in a missing folder is rejected at startup', async () => {
 
 test('each log line has a time, a level and a node id, as text or as JSON', async () => {
   const begin = (...flags: string[]) => {
-    const ports = ['--client-port', '0', '--raft-port', '0', '--data-dir', temporaryDirectory()]
-    return startWalrus(['serve', '--node-id', '7', '--raft-host', '0.0.0.0', ...ports, ...flags])
+    const dataDir = temporaryDirectory()
+    // The node warns of a log that it has not adopted.
+    mkdirSync(path.join(dataDir, 'default'))
+    const ports = ['--client-port', '0', '--raft-port', '0', '--data-dir', dataDir]
+    return startWalrus(['serve', '--node-id', '7', ...ports, ...flags])
   }
   const outputOf = async ({ child, output, ended }: RunningCommand) => {
     await until('node 7 is ready', async () => output.stdout.includes('is ready'))
@@ -100,7 +103,7 @@ test('each log line has a time, a level and a node id, as text or as JSON', asyn
   const objects = (programs.stdout + programs.stderr).trimEnd().split('\n')
   expect(objects.map((line) => JSON.parse(line))).toEqual([
     expect.objectContaining({ level: 'info', node: 7, event: 'ready', message: expect.stringContaining('is ready') }),
-    expect.objectContaining({ level: 'warn', node: 7, message: expect.stringContaining('--raft-host 0.0.0.0') }),
+    expect.objectContaining({ level: 'warn', node: 7, message: expect.stringContaining('starts empty') }),
     expect.objectContaining({ level: 'info', node: 7, message: expect.stringMatching(/^stopping/) }),
   ])
 })
@@ -111,7 +114,7 @@ test('with --log-format json, a startup failure is also logged as JSON', async (
   await once(member, 'listening')
   const join = `127.0.0.1:${(member.address() as AddressInfo).port}`
   const flags = ['--log-format', 'json', '--raft-port', '0', '--client-port', '0', '--join', join]
-  const command = ['serve', '--data-dir', temporaryDirectory(), '--raft-host', '0.0.0.0', ...flags]
+  const command = ['serve', '--data-dir', temporaryDirectory(), '--raft-advertise-host', '0.0.0.0', ...flags]
   const { code, stderr } = await startWalrus(command).ended
   expect(code).toBe(2)
   const last = JSON.parse(stderr.trimEnd().split('\n').at(-1)!)

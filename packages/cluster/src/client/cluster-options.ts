@@ -107,6 +107,11 @@ export interface JoinOptions extends ConnectOptions {
    * Default: false.
    */
   allowPlain?: boolean | undefined
+  /**
+   * Lets the node listen beyond loopback without a secret, or with `allowPlain`. Anyone who reaches it then has all rights. Default: false,
+   * and such a start rejects with `INVALID_ARGUMENT`.
+   */
+  insecure?: boolean | undefined
   /** Additional host names for the node's certificate, besides the advertised hosts and loopback. Default: none. */
   tlsName?: readonly string[] | undefined
   /** The path of your own certificate, for clients that verify the node by its host name. Default: none. */

@@ -14,7 +14,7 @@ import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.j
 import type { NodeSettings } from '../node/run-node.js'
 import * as z from '../schema.js'
 import type { Credentials } from '../security/access.js'
-import { credentialsOf, type Environment, secretOf, tokenOf } from '../security/credentials.js'
+import { credentialsOf, type Environment, nodeSecretOf, tokenOf } from '../security/credentials.js'
 import { checkClientTls } from '../security/own-certificates.js'
 import type { ConnectOptions, JoinOptions, NodeLogLine, TlsOptions } from './cluster-options.js'
 
@@ -89,6 +89,7 @@ const joinOptions = connectOptions.extend({
   clientThreadPort: integer(0, 65_535, NODE_DEFAULTS.clientThreadPort),
   zone: quotable.regex(ZONE.pattern).optional().describe(ZONE.description),
   allowPlain: z.boolean().optional(),
+  insecure: z.boolean().optional(),
   tlsName: z.array(host).optional().describe("hosts such as ['walrus.example.com']"),
   tlsCert: file,
   tlsKey: file,
@@ -119,7 +120,7 @@ export function fillJoinOptions(
   const { signal, timeoutMs, actors, onEvent, onLog, token, tokenFile, secret, secretFile, tls, ...node } = filled
   const { tlsName: tlsNames, ...settings } = node
   checkClientTls(tls)
-  const ofNode = secretOf({ secret, secretFile }, env)
+  const ofNode = nodeSecretOf({ secret, secretFile, insecure: node.insecure }, env)
   const credentials = { ...(tokenOf({ token, tokenFile }, env) ?? ofNode), tls }
   return {
     connect: { signal, timeoutMs, actors, onEvent, credentials },

@@ -1,7 +1,5 @@
 // Parses, formats and classifies `HOST:PORT` addresses.
 
-import { isIP } from 'node:net'
-
 /** Formats as `HOST:PORT`, the form that flags accept. */
 export const nameOf = ({ host, port }: { host: string; port: number }): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
@@ -12,9 +10,6 @@ export function addressOf(text: string): { host: string; port: number } | undefi
   if (port === undefined || Number(port) < 1 || Number(port) > 65_535) return undefined
   return { host: bracketed ?? plain, port: Number(port) }
 }
-
-export const isLoopback = (host: string): boolean =>
-  host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 
 /** Whether the address can be listened on, but not connected to. */
 export const isWildcard = (host: string): boolean => ['0.0.0.0', '::', ''].includes(host)

@@ -12,7 +12,7 @@ import type { HealthSource } from './http/health.js'
 import type { HttpThread } from './http/http.actor.js'
 import { type LogLevel, levelOf, textOf } from './node-log.js'
 import { checkThreadPorts, type FilledNodeOptions, hasSecret } from './options.js'
-import { startWarnings } from './security/node-secret.js'
+import { refuseIfExposed, startWarnings } from './security/node-secret.js'
 import { NodeSecurity } from './security/node-security.js'
 import { type SecurityState, stateSender } from './security/port-security.js'
 
@@ -23,6 +23,7 @@ export interface NodeSettings
   leaseEntries: number
   checkMs: number
   httpPort?: number | undefined
+  insecure?: boolean | undefined
 }
 
 const KAFKA_SETTINGS = ['kafkaAdvertise', 'kafkaAutoCreate', 'kafkaPartitions', 'kafkaOffsetsRetentionMs'] as const
@@ -46,6 +47,7 @@ export async function runNode(
     throw new WalrusError('INVALID_ARGUMENT', message, { field })
   }
   requireLocalDataDir(settings.dataDir)
+  refuseIfExposed(settings)
   const options: FilledNodeOptions = {
     ...settings,
     peers: initialPeers,

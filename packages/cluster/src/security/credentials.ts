@@ -42,6 +42,19 @@ export const tokenOf = (given: Given<'token'>, env: Environment, nameOf = asOpti
 export const secretOf = (given: Given<'secret'>, env: Environment, nameOf = asOption): Given<'secret'> | undefined =>
   valueOrFile('secret', given, env, nameOf)
 
+/** Like `secretOf`, but refuses an empty variable, which a failed substitution leaves behind, because the node would admit everyone. */
+export function nodeSecretOf(
+  given: Given<'secret'> & { insecure?: boolean | undefined },
+  env: Environment,
+  nameOf = asOption,
+): Given<'secret'> | undefined {
+  const secret = secretOf(given, env, nameOf)
+  const empty = ['WALRUS_SECRET_FILE', 'WALRUS_SECRET'].find((variable) => env[variable] === '')
+  if (secret !== undefined || empty === undefined || given.insecure) return secret
+  const message = `${empty} is set, but empty; give it a value, or run without a secret by unsetting it or with ${nameOf('insecure')}`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'secretFile' })
+}
+
 function valueOrFile(kind: Kind, given: Credentials, env: Environment, nameOf: OptionName): Credentials | undefined {
   const fileOption = `${kind}File` as const
   const variable = `WALRUS_${kind.toUpperCase()}`

@@ -7,7 +7,7 @@ import { thisMachine } from '#cluster/machine.js'
 import { clientLinks, clusterAt } from '#cluster/net/calls/ask-cluster.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
-import { NodeSecret, startWarnings } from '#cluster/node/security/node-secret.js'
+import { NodeSecret, refuseIfExposed, startWarnings } from '#cluster/node/security/node-secret.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { caKeyOf, makeSecret } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'
@@ -125,20 +125,22 @@ test('options that need a secret are refused without one', () => {
     expect(() => new NodeSecret(thisMachine, options)).toThrow(/INVALID_ARGUMENT: --[a-z-]+ \(\w+\) needs a secret/)
 })
 
-test('a node without a secret warns about each non-loopback address', () => {
-  const hosts = { clientHost: '0.0.0.0', raftHost: HOST }
-  expect(startWarnings(hosts)).toEqual([
-    expect.stringMatching(/^--client-host 0\.0\.0\.0: anyone .* --secret-file \(secretFile\)$/),
-  ])
-  expect(startWarnings({ ...hosts, secret: makeSecret() })).toEqual([])
-  expect(startWarnings({ ...hosts, clientHost: HOST })).toEqual([])
+test.each(['clientHost', 'raftHost'])('a %s beyond loopback needs a secret without allowPlain, or insecure', (field) => {
+  const start = (host: string, options = {}) => () => refuseIfExposed({ clientHost: HOST, raftHost: HOST, [field]: host, ...options })
+  const secret = makeSecret()
+  for (const host of ['0.0.0.0', '::', '', '10.0.0.1', '127.0.0.1.example']) {
+    expect(start(host)).toThrow(/INVALID_ARGUMENT: .* --secret-file \(secretFile\), .* --insecure \(insecure\)$/)
+    expect(start(host, { secret, allowPlain: true })).toThrow(/remove --allow-plain .* --insecure/)
+    for (const options of [{ secret }, { insecure: true }]) expect(start(host, options)).not.toThrow()
+  }
+  for (const host of ['localhost', '::1', '127.0.0.2']) expect(start(host)).not.toThrow()
 })
 
 test.skipIf(process.platform === 'win32')('a node warns about a world-readable secret file', () => {
   const { secretFile } = new NodeProcesses()
   const warningsAt = (mode: number): string[] => {
     fs.chmodSync(secretFile, mode)
-    return startWarnings({ clientHost: HOST, raftHost: HOST, secretFile })
+    return startWarnings({ secretFile })
   }
   expect([0o600, 0o440, 0o644].map((mode) => warningsAt(mode).length)).toEqual([0, 0, 1])
 })

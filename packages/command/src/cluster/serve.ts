@@ -5,7 +5,7 @@ import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
 import type { Address } from '@walrus-log/cluster/internal/net/link.js'
 import { type LineOf, type LogFormat, type LogLevel, linesOf } from '@walrus-log/cluster/internal/node/node-log.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '@walrus-log/cluster/internal/node/options.js'
-import { secretOf } from '@walrus-log/cluster/internal/security/credentials.js'
+import { nodeSecretOf } from '@walrus-log/cluster/internal/security/credentials.js'
 import { PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from '../action.js'
@@ -43,6 +43,7 @@ interface ServeOptions {
   store?: string
   secretFile?: string
   allowPlain?: boolean
+  insecure?: boolean
   tlsName?: string[]
   tlsCert?: string
   tlsKey?: string
@@ -140,6 +141,7 @@ export function addServe(program: Command, context: CommandContext, action: Comm
       "the cluster's secret: requires TLS, and tokens from clients (env: WALRUS_SECRET_FILE, WALRUS_SECRET)",
     )
     .option('--allow-plain', "also accept nodes and clients without TLS, until 'walrus cluster secure'")
+    .option('--insecure', 'listen beyond loopback without a secret, or with --allow-plain; everyone has all rights')
     .option('--tls-name <host>', "an additional name for the node's certificate; repeatable", repeatable)
     .option('--tls-cert <path>', 'your own certificate, for clients that verify a host name (PEM)')
     .option('--tls-key <path>', 'its private key (PEM)')
@@ -208,7 +210,7 @@ async function run(
   const { runNode } = await import('@walrus-log/cluster/internal/node/run-node.js')
   const settings = {
     ...options,
-    ...secretOf(options, context.env, flagOf),
+    ...nodeSecretOf(options, context.env, flagOf),
     tlsNames: options.tlsName,
     join: join ? [join] : [],
     initialPeers: initialPeer,

@@ -17,6 +17,7 @@ import { countFrom, repeatable } from '../options/option-values.js'
 interface ConsoleOptions extends CommonOptions {
   port: number
   host: string
+  insecure?: boolean
   allowHost?: string[]
   readOnly?: boolean
 }
@@ -26,7 +27,8 @@ export function addConsole(program: Command, context: CommandContext, action: Co
     .command('console')
     .description('serve the web console, and print its URL')
     .option('--port <port>', 'port to listen on; 0 picks a free one', countFrom(0, 65_535), 0)
-    .option('--host <host>', 'address to listen on; there is no TLS, so prefer a tunnel', '127.0.0.1')
+    .option('--host <host>', 'address to listen on', '127.0.0.1')
+    .option('--insecure', 'listen beyond loopback, although there is no TLS')
     .option('--allow-host <name>', 'also answer to this host name; may be repeated', repeatable)
     .option('--read-only', 'disable all actions')
     .option('--json', 'print the URL in a JSON object')
@@ -35,7 +37,7 @@ export function addConsole(program: Command, context: CommandContext, action: Co
 
 async function serve(options: ConsoleOptions, { stdout, interruptible }: CommandContext): Promise<number> {
   const signal = interruptible('server')
-  const { port, host, allowHost: allowedHosts, readOnly, json } = options
+  const { port, host, insecure, allowHost: allowedHosts, readOnly, json } = options
   const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
   const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
   const reader = await openReader(options, signal)
@@ -53,6 +55,7 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
     const { server } = await serveConsole(performAnywhere, {
       port,
       host,
+      insecure,
       allowedHosts,
       readOnly,
       title: locationOf(options),

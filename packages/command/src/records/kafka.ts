@@ -19,6 +19,7 @@ interface KafkaFlags
   extends CommonOptions,
     Pick<KafkaOptions, 'port' | 'host' | 'advertise' | 'autoCreate' | 'partitions' | 'offsetsRetentionMs'> {
   temporary?: boolean
+  insecure?: boolean
   tlsCert?: string
   tlsKey?: string
   tlsClientCa?: string
@@ -46,6 +47,7 @@ export function addKafka(program: Command, context: CommandContext, action: Comm
     .option('--tls-key <path>', 'its private key (PEM)')
     .option('--tls-client-ca <path>', 'require client certificates from this CA (PEM)')
     .option('--users-file <path>', 'require SASL/PLAIN; a JSON object with the password of each user')
+    .option('--insecure', 'listen beyond loopback without TLS, or without a login')
     .action((flags: KafkaFlags, command: Command) => {
       if (flags.temporary && command.getOptionValueSource('dir') === 'cli')
         command.error('error: --temporary and --dir name two logs; leave one out')
@@ -115,13 +117,13 @@ function temporaryDirectory(): string {
 }
 
 function optionsOf(flags: KafkaFlags): KafkaOptions {
-  const { port, host, advertise, autoCreate, partitions, offsetsRetentionMs } = flags
+  const { port, host, insecure, advertise, autoCreate, partitions, offsetsRetentionMs } = flags
   const [cert, key, ca, users] = (['tlsCert', 'tlsKey', 'tlsClientCa', 'usersFile'] as const).map((field) =>
     readFlag(field, flags[field]),
   )
   const tls = cert === undefined ? undefined : { cert, key, ca, requestCert: ca !== undefined }
   const authenticate = users === undefined ? undefined : authenticateBy(users)
-  return { port, host, advertise, autoCreate, partitions, offsetsRetentionMs, tls, authenticate }
+  return { port, host, insecure, advertise, autoCreate, partitions, offsetsRetentionMs, tls, authenticate }
 }
 
 function readFlag(field: string, path: string | undefined): string | undefined {

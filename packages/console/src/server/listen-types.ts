@@ -6,8 +6,13 @@ import type { Decode } from '../decode-types.js'
 export type ConsoleOptions = {
   /** The port to listen on. Default: any free port. */
   port?: number | undefined
-  /** The address to bind. There is no TLS, so use a tunnel for remote access. Default: `'127.0.0.1'`. */
+  /**
+   * The address to bind. There is no TLS, so one beyond loopback is refused with `INVALID_ARGUMENT`; use a tunnel for remote access.
+   * Default: `'127.0.0.1'`.
+   */
   host?: string | undefined
+  /** Allows a `host` beyond loopback, where the token and the records cross the network unencrypted. Default: false. */
+  insecure?: boolean | undefined
   /** Disables all actions, including those requested by `walrus` commands. Default: false. */
   readOnly?: boolean | undefined
   /** Host names to accept in addition to IP addresses and `localhost`. Default: none. */

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, isIPv6 } from 'node:net'
 import type { Walrus } from '@walrus-log/actors'
-import { checkOptions, WalrusError } from '@walrus-log/core'
+import { checkOptions, isLoopback, WalrusError } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import { type Perform, performOn } from '../operations/table.js'
 import * as z from '../schema.js'
@@ -23,6 +23,7 @@ const consoleOptions = z.strictObject({
     .describe('a function'),
   port: z.int().min(0).max(65_535).default(0),
   host: z.string().min(1).default('127.0.0.1').describe('an address'),
+  insecure: z.boolean().optional(),
 })
 
 /** How often the console checks whether its log has been closed. */
@@ -70,7 +71,11 @@ export async function serveConsole(
   perform: Perform,
   options: ConsoleOptions,
 ): Promise<{ server: Omit<ConsoleServer, typeof Symbol.asyncDispose>; commandUrl: string }> {
-  const { port, host, readOnly, allowedHosts = [], title = '' } = checkOptions(consoleOptions, options)
+  const { port, host, insecure, readOnly, allowedHosts = [], title = '' } = checkOptions(consoleOptions, options)
+  if (!isLoopback(host) && !insecure) {
+    const message = `--host (host) is ${host}, where the console's token and the records would cross the network unencrypted; reach it through a tunnel, or accept that with --insecure (insecure)`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'host' })
+  }
   const [pageToken, commandToken] = [newToken(), newToken()]
   const responder = new Responder(perform, title)
   const server = createServer((message, response) => {

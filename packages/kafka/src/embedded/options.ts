@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import type { TlsOptions } from 'node:tls'
 import * as z from '@walrus-log/actors/internal/runtime/schema.js'
-import { checkOptions, PARTITIONS_MAX } from '@walrus-log/core'
+import { checkOptions, isLoopback, PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
 
 /** An operation that a Kafka client requests on a topic or a group. */
 export type KafkaOperation = 'describe' | 'read' | 'write' | 'create' | 'alter' | 'delete'
@@ -41,8 +41,13 @@ export type KafkaEvent = KafkaRefusedEvent | KafkaErrorEvent
 export interface KafkaOptions {
   /** The port to bind, or 0 for any free one. Default: 9092. */
   port?: number | undefined
-  /** The address to bind. Default: `127.0.0.1`. */
+  /**
+   * The address to bind. Beyond loopback, clients must log in over `tls`, with `authenticate` or a required client certificate. Otherwise
+   * the call rejects with `INVALID_ARGUMENT`. Default: `127.0.0.1`.
+   */
   host?: string | undefined
+  /** Allows a `host` beyond loopback without TLS, or without a login. Default: false. */
+  insecure?: boolean | undefined
   /** The `host` or `host:port` advertised to clients. Default: the bound address, or the machine's host name if that is `0.0.0.0`. */
   advertise?: string | undefined
   /** Whether clients may create a topic by using it. Default: true. */
@@ -95,6 +100,7 @@ const kafkaOptions = z.later(() =>
   z.optionsOf<KafkaOptions>()({
     port: z._default(z.whole(0, PORT_MAX), PORT_DEFAULT),
     host: z._default(z.string().check(z.minLength(1)), '127.0.0.1'),
+    insecure: z.optional(z.boolean()),
     advertise: z.optional(
       z.known<string>(
         (value) => typeof value === 'string' && parseAddress(value) !== undefined,
@@ -113,7 +119,11 @@ const kafkaOptions = z.later(() =>
 
 export function checkKafkaOptions(options: KafkaOptions): { settings: ListenerSettings; hooks: Hooks } {
   const filled = checkOptions(kafkaOptions(), options, { confidential: ['tls'] })
-  const { port, host, advertise, autoCreate, partitions, offsetsRetentionMs, tls, ...hooks } = filled
+  const { port, host, advertise, autoCreate, partitions, offsetsRetentionMs, tls, insecure, ...hooks } = filled
+  if (!isLoopback(host) && !insecure && !hasLoginOverTls(filled)) {
+    const message = `--host (host) is ${host}, beyond loopback, where clients must log in over TLS; set --tls-cert and --tls-key (tls) with --users-file (authenticate) or --tls-client-ca, or do without with --insecure (insecure)`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'host' })
+  }
   const settings = {
     host,
     port,
@@ -126,6 +136,13 @@ export function checkKafkaOptions(options: KafkaOptions): { settings: ListenerSe
     authorizes: hooks.authorize !== undefined,
   }
   return { settings, hooks }
+}
+
+function hasLoginOverTls({ tls, authenticate }: Pick<KafkaOptions, 'tls' | 'authenticate'>): boolean {
+  if (tls === undefined) return false
+  // Without a CA of its own, the listener would accept any certificate of a public one.
+  const requiresCertificate = tls.requestCert && tls.rejectUnauthorized !== false && tls.ca
+  return Boolean(authenticate ?? requiresCertificate)
 }
 
 /** The address that clients are told, if the listener is bound to `bound`. */

@@ -1,14 +1,13 @@
 // A node's secret: validates the related options, reads the secret, and watches its file.
 
 import { statSync } from 'node:fs'
-import { type Timer, WalrusError } from '@walrus-log/core'
+import { isLoopback, type Timer, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
-import { isLoopback } from '../../net/addresses.js'
 import { checkTlsNames } from '../../security/certificates.js'
-import { bothNames, flagOf } from '../../security/option-names.js'
+import { bothNames } from '../../security/option-names.js'
 import { caKeyOf, keyIdOf, parseSecrets, readSecrets } from '../../security/secret.js'
 import { shownPath } from '../../security/small-file.js'
-import { type FilledNodeOptions, hasSecret, type SecurityOptions } from '../options.js'
+import { type FilledNodeOptions, hasSecret, isTlsOnly, type SecurityOptions } from '../options.js'
 
 const CHECK_MS = 10_000
 
@@ -78,19 +77,23 @@ function checkOptions(options: SecurityOptions): void {
   throw new WalrusError('INVALID_ARGUMENT', message, { field })
 }
 
-/** The startup warnings about a missing or unprotected secret. */
-export function startWarnings(options: SecurityOptions & Pick<FilledNodeOptions, 'clientHost' | 'raftHost'>): string[] {
-  const { secretFile } = options
-  if (secretFile !== undefined && isReadableByAll(secretFile))
-    return [`every user of this host can read the secret file ${shownPath(secretFile)}; restrict it with 'chmod 600'`]
-  if (hasSecret(options)) return []
-  const danger = 'anyone who can reach this address can read, write and delete everything'
-  return (['clientHost', 'raftHost'] as const)
-    .filter((field) => !isLoopback(options[field]))
-    .map(
-      (field) =>
-        `${flagOf(field)} ${options[field]}: ${danger}; secure the cluster with 'walrus secret create PATH' and ${bothNames('secretFile')}`,
-    )
+/** Throws if strangers could use the node. All its other ports, such as those for Kafka and metrics, are on one of these two hosts. */
+export function refuseIfExposed(
+  options: SecurityOptions & Pick<FilledNodeOptions, 'clientHost' | 'raftHost'> & { insecure?: boolean | undefined },
+): void {
+  const field = (['clientHost', 'raftHost'] as const).find((name) => !isLoopback(options[name]))
+  if (field === undefined || isTlsOnly(options) || options.insecure) return
+  const remedy = hasSecret(options)
+    ? `remove ${bothNames('allowPlain')} once the cluster is secured`
+    : `make a secret with 'walrus secret create PATH' and pass it as ${bothNames('secretFile')}`
+  const message = `${bothNames(field)} is ${options[field]}, where anyone who reaches this node could read, write and delete everything; ${remedy}, or accept that with ${bothNames('insecure')}`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field })
+}
+
+/** The startup warning about an unprotected secret file. */
+export function startWarnings({ secretFile }: SecurityOptions): string[] {
+  if (secretFile === undefined || !isReadableByAll(secretFile)) return []
+  return [`every user of this host can read the secret file ${shownPath(secretFile)}; restrict it with 'chmod 600'`]
 }
 
 /** Group access is allowed, because that is how Kubernetes shares a secret with a container. */

@@ -1,9 +1,10 @@
 // Combines a node's secret, its certificates, the tokens and the cluster's mode into one `SecurityState`, and sends it to all its threads.
 
+import { isLoopback } from '@walrus-log/core'
 import type { NodeMachine } from '../../machine.js'
 import type { Registers } from '../../metadata/registers.js'
 import { type RefusalNotice, refusalText } from '../../net/access/refusals.js'
-import { isLoopback, isWildcard } from '../../net/addresses.js'
+import { isWildcard } from '../../net/addresses.js'
 import { type CertificateExpiry, OwnCertificateFiles } from '../../security/own-certificates.js'
 import type { NodeSecurityStatus } from '../../security/status.js'
 import { accessStateOf } from '../../security/token-entries.js'
