@@ -58,6 +58,8 @@ interface Group {
   group: ConsumerGroup<GroupStart>
   /** Cursor resets that have not been reported to any member yet. */
   moves: Attendance['moves']
+  /** The join of the local member, in a group that `enlist` uses. */
+  enlisted?: Promise<void>
 }
 
 interface Member {
@@ -284,13 +286,19 @@ export class GroupCoordinator {
   }
 
   /**
-   * Creates a group on the topic's first partition with one local member, and resolves to its assignment. The member ends with this
+   * Resolves to the grant of a partition to the group's one local member. The first call creates the group. The member ends with this
    * coordinator, so there are no earlier members to wait for.
    */
-  async enlist(key: CursorKey, endsOf: GroupCoordinatorOptions['endsOf']): Promise<Share> {
-    const { group } = this.#makeGroup(key, 1, { endsOf })
-    await group.join(0, { from: 'start' })
-    return (await group.share(0))[0]
+  async enlist(key: CursorKey, partitions: number, endsOf: GroupCoordinatorOptions['endsOf']): Promise<Share> {
+    const entry = this.#groups.get(groupKeyText(key)) ?? this.#makeGroup(key, partitions, { endsOf })
+    const { group } = entry
+    // Join only once, because a failed join gives up the member's partitions. That leaves the group idle, so the next call makes a new one.
+    entry.enlisted ??= group.join(0, { from: 'start' })
+    await entry.enlisted
+    group.grow(partitions)
+    const share = (await group.share(0)).find(({ partition }) => partition === key.partition)
+    if (share === undefined) throw new WalrusError('ASK_TIMEOUT', 'the added partition is not granted yet; retry')
+    return share
   }
 
   /** Removes a group that `enlist` created. */

@@ -30,7 +30,7 @@ interface NodeRequest extends Pick<GetRequest, 'generation' | 'request'> {
 }
 
 /**
- * The sole member of a topic's `GET` group, which consumes entries for the clients of all nodes. It runs with the group coordinator and
+ * Consumes one partition's entries as a topic's `GET` group, for the clients of all nodes. It runs with the group coordinator and
  * stops with it, so its commits either take effect or fail. It commits before any client sees an entry, so delivery is at most once,
  * whichever node dies. Each commit records its request, so a node that retries a request gets the same entries, even from the next
  * coordinator.

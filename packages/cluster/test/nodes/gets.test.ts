@@ -122,6 +122,7 @@ function beginGets() {
         }
         asked.push({ request, count, answer })
       }),
+    () => 1,
   )
   const get = (signal = new AbortController().signal): Promise<string> => gets.next(signal).then(String)
   const next = async () => {
@@ -130,6 +131,13 @@ function beginGets() {
   }
   return { gets, get, next }
 }
+
+test('a partition that always has entries does not keep GETs from the others', async () => {
+  const gets = new Gets(thisMachine, async (_request, _count, partition) => partition === 1 ? null : [Buffer.from(String(partition))], () => 3)
+  const seen = new Set<string>()
+  for (let count = 0; count < 101; count++) seen.add(String(await gets.next(new AbortController().signal)))
+  expect([...seen]).toEqual(['0', '2'])
+})
 
 test('new GETs wait while a request is in flight, and earlier unanswered GETs are served first', async () => {
   const { get, next } = beginGets()

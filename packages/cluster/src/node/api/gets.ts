@@ -4,8 +4,8 @@ import { backoffMs, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
 import type { GetResult } from '../../net/calls/node-calls.js'
 
-/** Calls the `GET` member on the current coordinator. Rejects if no node answers. */
-export type CallGetMember = (request: number, count: number) => Promise<GetResult>
+/** Calls a partition's `GET` member on the current coordinator. Rejects if no node answers. */
+export type CallGetMember = (request: number, count: number, partition: number) => Promise<GetResult>
 
 interface Get {
   /** Aborted when the client stops waiting for the answer. */
@@ -15,26 +15,33 @@ interface Get {
 }
 
 const GETS_MAX = 1000
+/** After this many entries in a row, the next partition has its turn. A turn of an empty partition costs a request. */
+const TURN_ENTRIES = 100
 /** The range of the retry backoff. */
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 1000
 
-/** While a request is in flight, further `GET`s wait and share the next one, so each connection gets its entries in order. */
+/** While a request is in flight, further `GET`s wait and share the next one, so each connection gets a partition's entries in order. */
 export class Gets {
   readonly #machine: Machine
   readonly #take: CallGetMember
+  readonly #partitions: () => number
   #waiting: Get[] = []
   /** The `GET`s that are waiting for the request in flight. */
   #asking: Get[] = []
   #isBusy = false
   #request = 0
+  /** The partition whose turn it is, and how many entries it has delivered in this turn. */
+  #turn = { partition: 0, entries: 0 }
 
-  constructor(machine: Machine, take: CallGetMember) {
+  /** `partitions` returns the topic's current number of partitions. */
+  constructor(machine: Machine, take: CallGetMember, partitions: () => number) {
     this.#machine = machine
     this.#take = take
+    this.#partitions = partitions
   }
 
-  /** Returns the next entry, which no other client receives, or undefined at the end of the topic. */
+  /** Returns the next entry, which no other client receives, or undefined at the end of all partitions. */
   next(signal: AbortSignal): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ signal, resolve, reject })
@@ -47,19 +54,33 @@ export class Gets {
     this.#isBusy = true
     this.#machine.soon(async () => {
       this.#asking = this.#waiting.splice(0, GETS_MAX)
-      await this.#ask(++this.#request)
+      await this.#askInTurn()
       this.#isBusy = false
       this.#askLater()
     })
   }
 
-  /** Retries until there is an answer or no client is waiting. A retried request gets the same entries. */
-  async #ask(request: number): Promise<void> {
+  /** Asks one partition after another, until one has entries, or all have been asked. */
+  async #askInTurn(): Promise<void> {
+    for (let asked = 1; ; asked++) {
+      const values = await this.#ask(++this.#request)
+      const partitions = this.#partitions()
+      // A failure also ends the turn, so that later `GET`s reach the other partitions.
+      this.#turn.entries += values?.length ?? TURN_ENTRIES
+      if (this.#turn.entries >= TURN_ENTRIES)
+        this.#turn = { partition: (this.#turn.partition + 1) % partitions, entries: 0 }
+      if (values === undefined) return
+      if (values !== null || asked >= partitions) return this.#answer(values)
+    }
+  }
+
+  /** Retries until there is an answer, or resolves to undefined once no client is waiting. A retried request gets the same entries. */
+  async #ask(request: number): Promise<GetResult | undefined> {
     for (let retries = 0; ; retries++) {
       this.#asking = this.#asking.filter(isAwaited)
-      if (this.#asking.length === 0) return
+      if (this.#asking.length === 0) return undefined
       try {
-        return this.#answer(await this.#take(request, this.#asking.length))
+        return await this.#take(request, this.#asking.length, this.#turn.partition)
       } catch (error) {
         // Corruption of a topic's only replica is permanent, so do not retry.
         if (systemErrorCode(error) === 'SEGMENT_CORRUPT') for (const { reject } of this.#asking.splice(0)) reject(error)

@@ -132,8 +132,8 @@ export class GroupApi implements Part {
         }
         // A client may have committed for a partition that does not exist, which must not fail the metrics of all groups.
         const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
-        // The group will read added partitions from their first record. `GET` reads only partition 0.
-        const length = group === GET_GROUP ? 1 : (catalog.topics.get(topic)?.partitions ?? 0)
+        // The group will read added partitions from their first record.
+        const length = catalog.topics.get(topic)?.partitions ?? 0
         await Promise.all(
           Array.from({ length }, (_, partition) => add(known.get(partition) ?? { partition, offset: 0 })),
         )
@@ -288,16 +288,17 @@ export class GroupApi implements Part {
   #makeMember(partition: string, { cursors, coordinator, members }: Term): GetMember {
     const { catalog, reads } = this.#options
     const { topic, partition: number } = partitionOf(partition)
-    if (!catalog.chains.has(partition) || number !== 0) throw topicDeletedError(partition)
-    const key = { group: GET_GROUP, topic, createdMs: catalog.topics.get(topic)!.createdMs, partition: 0 }
+    if (!catalog.chains.has(partition)) throw topicDeletedError(partition)
+    const { createdMs, partitions } = catalog.topics.get(topic)!
+    const key = { group: GET_GROUP, topic, createdMs, partition: number }
     const trimmed = (): number => catalog.trimmed(partition)
     // Report 0 as the first offset, because other replicas may have records that the partition leader's files lack.
-    const endsOf = async (): Promise<OffsetBounds> => ({ ...(await reads.endsOf(partition)), first: 0 })
+    const endsOf = async (_topic: string, each: number): Promise<OffsetBounds> => ({ ...(await reads.endsOf(catalog.keyOf(topic, each))), first: 0 })
     const member = new GetMember({
       key,
       cursors,
       trimmed,
-      join: () => coordinator.enlist(key, endsOf),
+      join: () => coordinator.enlist(key, partitions, endsOf),
       endOf: (wanted) => reads.endOf(partition, wanted),
       read: (from) => reads.read(partition, from, READ_BYTES),
     })

@@ -10,7 +10,7 @@ import { requireEffectRight } from '../../security/rights.js'
 import type { FetchedEntry, NodeMetrics, TextHandler, TopicState } from '../../text/handler.js'
 import type { Part, PartDependencies } from '../part.js'
 import { CURSORS_PARTITION, isOwnTopic, topicDeletedError } from '../topics.js'
-import { Gets } from './gets.js'
+import { type CallGetMember, Gets } from './gets.js'
 import { Puts } from './puts.js'
 import type { ReadApi } from './reads.js'
 import { checkPut } from './validation.js'
@@ -110,13 +110,19 @@ export class TextApi implements TextHandler, Part {
     let gets = this.#gets.get(partition)
     if (gets === undefined) {
       this.#requireUsable(topic)
-      gets = new Gets(machine, (request, count) => this.#take(partition, request, count))
+      const take: CallGetMember = (request, count, number) =>
+        this.#take(catalog.keyOf(topic, number), request, count).catch((error) => {
+          // A coordinator of 0.9.0 knows only the first partition. If the topic is gone, the request for that one finds out.
+          if (number > 0 && systemErrorCode(error) === 'UNKNOWN_TOPIC') return null
+          throw error
+        })
+      gets = new Gets(machine, take, () => catalog.topics.get(topic)?.partitions ?? 1)
       this.#gets.set(partition, gets)
     }
     return gets.next(signal)
   }
 
-  /** Takes entries from the `GET` member, which runs on the group coordinator. */
+  /** Takes entries from the partition's `GET` member, which runs on the group coordinator. */
   async #take(partition: string, request: number, count: number): Promise<GetResult> {
     const { node, generation, topics, links, here } = this.#options
     await topics.ensureCursors()

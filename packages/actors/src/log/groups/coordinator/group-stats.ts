@@ -14,9 +14,6 @@ import { readFirstOffset } from '../../common/shared-partition.js'
 import { highWatermark } from '../../read/reader.js'
 import type { GroupLag } from '../../stats/stats.js'
 
-/** A cluster's group for the text protocol's `GET`, which reads only the first partition. */
-const GET_GROUP = '__get'
-
 /** Returns the groups' committed progress in the topic. Omits the groups of an earlier topic with the same name. */
 export function groupStats(client: LogClient, place: TopicPlace, groups: readonly GroupCursors[]): GroupStats[] {
   return groups
@@ -28,8 +25,8 @@ export function groupStats(client: LogClient, place: TopicPlace, groups: readonl
       for (const at of place.partitions) {
         const first = readFirstOffset(client.memory, at.slot)
         // A partition may have been added after the group's last member left. The group then starts at its first record.
-        const cursor = known.get(at.partition) ?? (group === GET_GROUP ? undefined : { offset: first })
-        if (cursor !== undefined) addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
+        const cursor = known.get(at.partition) ?? { offset: first }
+        addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
       }
       addDrops(
         stats,
