@@ -55,16 +55,23 @@ test.skipIf(!hasPython)('Python maps keys to the same partitions as Node, and de
   )
 })
 
-test.skipIf(!hasPython)('given two clusters, the Python client keeps using the one that two addresses confirm', async () => {
-  const copy = copied(import.meta.url)
-  await using own = await Cluster.join({ dataDir: join(copy, 'own'), raftPort: 0, clientPort: 0 })
-  await using other = await Cluster.join({ dataDir: join(copy, 'other'), raftPort: 0, clientPort: 0 })
-  const program = 'import sys, walrus_client as w; c = w.Cluster(sys.argv[1:]); c.topic("a"); c.topic("b")'
-  const addresses = [other.addresses.client, own.addresses.client, own.addresses.client.replace('127.0.0.1', 'localhost')]
-  await promisify(execFile)('python3', ['-c', program, ...addresses], { cwd: copy })
-  expect((await own.topics()).map(({ name }) => name)).toEqual(['a', 'b'])
-  expect(await other.topics()).toEqual([])
-})
+test.skipIf(!hasPython)(
+  'given two clusters, the Python client keeps using the one that two addresses confirm',
+  async () => {
+    const copy = copied(import.meta.url)
+    await using own = await Cluster.join({ dataDir: join(copy, 'own'), raftPort: 0, clientPort: 0 })
+    await using other = await Cluster.join({ dataDir: join(copy, 'other'), raftPort: 0, clientPort: 0 })
+    const program = 'import sys, walrus_client as w; c = w.Cluster(sys.argv[1:]); c.topic("a"); c.topic("b")'
+    const addresses = [
+      other.addresses.client,
+      own.addresses.client,
+      own.addresses.client.replace('127.0.0.1', 'localhost'),
+    ]
+    await promisify(execFile)('python3', ['-c', program, ...addresses], { cwd: copy })
+    expect((await own.topics()).map(({ name }) => name)).toEqual(['a', 'b'])
+    expect(await other.topics()).toEqual([])
+  },
+)
 
 test.skipIf(!hasPython)('Python connects to a secured cluster, and does not retry if it is refused', async () => {
   const copy = copied(import.meta.url)

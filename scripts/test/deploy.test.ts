@@ -18,27 +18,24 @@ it('every template gives its nodes the secret, and none allows plain connections
     expect(read(name)).not.toContain('allow-plain')
 })
 
-it.skipIf(process.platform === 'win32')(
-  'Compose creates the secret and the cluster on the first start only',
-  () => {
-    const cwd = temporaryDirectory()
-    const script = /- (test -e .*)/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '').replace('/data', 'data')
-    const start = (): string => {
-      const shell = `walrus() { "$NODE" "$COMMAND" "$@"; }; ${script}`
-      expect(
-        spawnSync('/bin/sh', ['-c', shell], { cwd, env: { NODE: process.execPath, COMMAND: commandFile } }).status,
-      ).toBe(0)
-      return fs.readFileSync(path.join(cwd, 'secret'), 'utf8')
-    }
-    const secret = start()
-    expect(secret).toMatch(/^wsk1\./)
-    expect(JSON.parse(fs.readFileSync(path.join(cwd, 'data/node-1/node.json'), 'utf8'))).toMatchObject({ mayFound: true })
-    fs.rmSync(path.join(cwd, 'data'), { recursive: true })
-    expect(start()).toBe(secret)
-    expect(fs.existsSync(path.join(cwd, 'data'))).toBe(false)
-    expect(read('compose.yaml').match(/^ +command: .* --join /gm)).toHaveLength(3)
-  },
-)
+it.skipIf(process.platform === 'win32')('Compose creates the secret and the cluster on the first start only', () => {
+  const cwd = temporaryDirectory()
+  const script = /- (test -e .*)/.exec(read('compose.yaml'))![1].replaceAll('/etc/walrus/', '').replace('/data', 'data')
+  const start = (): string => {
+    const shell = `walrus() { "$NODE" "$COMMAND" "$@"; }; ${script}`
+    expect(
+      spawnSync('/bin/sh', ['-c', shell], { cwd, env: { NODE: process.execPath, COMMAND: commandFile } }).status,
+    ).toBe(0)
+    return fs.readFileSync(path.join(cwd, 'secret'), 'utf8')
+  }
+  const secret = start()
+  expect(secret).toMatch(/^wsk1\./)
+  expect(JSON.parse(fs.readFileSync(path.join(cwd, 'data/node-1/node.json'), 'utf8'))).toMatchObject({ mayFound: true })
+  fs.rmSync(path.join(cwd, 'data'), { recursive: true })
+  expect(start()).toBe(secret)
+  expect(fs.existsSync(path.join(cwd, 'data'))).toBe(false)
+  expect(read('compose.yaml').match(/^ +command: .* --join /gm)).toHaveLength(3)
+})
 
 it('there are alerts for when one node is missing, and for when no node can be found in DNS', () => {
   expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)

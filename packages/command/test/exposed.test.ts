@@ -26,12 +26,14 @@ async function start(words: string[]): Promise<{ code: number | null; hasListene
   return { code, hasListened, stderr }
 }
 
-test.skipIf(!canIsolate).each([
-  'serve --threads 1 --client-host 0.0.0.0 --data-dir',
-  'serve --threads 1 --raft-host 0.0.0.0 --data-dir',
-  'kafka --host 0.0.0.0 --dir',
-  'console --host 0.0.0.0 --dir',
-])('%s listens only with --insecure', async (line) => {
+test
+  .skipIf(!canIsolate)
+  .each([
+    'serve --threads 1 --client-host 0.0.0.0 --data-dir',
+    'serve --threads 1 --raft-host 0.0.0.0 --data-dir',
+    'kafka --host 0.0.0.0 --dir',
+    'console --host 0.0.0.0 --dir',
+  ])('%s listens only with --insecure', async (line) => {
   const dir = temporaryDirectory()
   if (line.startsWith('console')) await (await Walrus.open(dir, { durability: 'os', writers: 'inline' })).close()
   const before = fs.readdirSync(dir)
@@ -55,9 +57,12 @@ test("beyond loopback, Kafka's listener needs both TLS and a login", () => {
     expect(check(options)).toThrow('must log in over TLS')
 })
 
-test.each(['WALRUS_SECRET_FILE', 'WALRUS_SECRET'])('a node refuses an empty %s, unless it has a secret, or is insecure', (name) => {
-  const env = { [name]: '' }
-  expect(() => fillJoinOptions({}, env)).toThrow(`INVALID_ARGUMENT: ${name} is set, but empty`)
-  expect(fillJoinOptions({ secret: 'given' }, env).settings.secret).toBe('given')
-  expect(fillJoinOptions({ insecure: true }, env).settings).not.toHaveProperty('secretFile')
-})
+test.each(['WALRUS_SECRET_FILE', 'WALRUS_SECRET'])(
+  'a node refuses an empty %s, unless it has a secret, or is insecure',
+  (name) => {
+    const env = { [name]: '' }
+    expect(() => fillJoinOptions({}, env)).toThrow(`INVALID_ARGUMENT: ${name} is set, but empty`)
+    expect(fillJoinOptions({ secret: 'given' }, env).settings.secret).toBe('given')
+    expect(fillJoinOptions({ insecure: true }, env).settings).not.toHaveProperty('secretFile')
+  },
+)

@@ -10,7 +10,14 @@ test('a node that cluster create has prepared starts despite --join, and is used
   const create = () => walrus(['cluster', 'create', '--data-dir', dataDir])
   expect(await create()).toMatchObject({ code: 0, stderr: '' })
   {
-    await using node = await Cluster.join({ dataDir, raftPort: 0, clientPort: 0, threads: 1, join: [silent], onLog() {} })
+    await using node = await Cluster.join({
+      dataDir,
+      raftPort: 0,
+      clientPort: 0,
+      threads: 1,
+      join: [silent],
+      onLog() {},
+    })
     const { client } = node.addresses
     const alias = client.replace('127.0.0.1', 'localhost')
     for (const words of ['register trips', 'cluster status']) {

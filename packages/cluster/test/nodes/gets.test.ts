@@ -133,7 +133,11 @@ function beginGets() {
 }
 
 test('a partition that always has entries does not keep GETs from the others', async () => {
-  const gets = new Gets(thisMachine, async (_request, _count, partition) => partition === 1 ? null : [Buffer.from(String(partition))], () => 3)
+  const gets = new Gets(
+    thisMachine,
+    async (_request, _count, partition) => (partition === 1 ? null : [Buffer.from(String(partition))]),
+    () => 3,
+  )
   const seen = new Set<string>()
   for (let count = 0; count < 101; count++) seen.add(String(await gets.next(new AbortController().signal)))
   expect([...seen]).toEqual(['0', '2'])

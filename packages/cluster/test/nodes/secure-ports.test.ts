@@ -125,16 +125,22 @@ test('options that need a secret are refused without one', () => {
     expect(() => new NodeSecret(thisMachine, options)).toThrow(/INVALID_ARGUMENT: --[a-z-]+ \(\w+\) needs a secret/)
 })
 
-test.each(['clientHost', 'raftHost'])('a %s beyond loopback needs a secret without allowPlain, or insecure', (field) => {
-  const start = (host: string, options = {}) => () => refuseIfExposed({ clientHost: HOST, raftHost: HOST, [field]: host, ...options })
-  const secret = makeSecret()
-  for (const host of ['0.0.0.0', '::', '', '10.0.0.1', '127.0.0.1.example']) {
-    expect(start(host)).toThrow(/INVALID_ARGUMENT: .* --secret-file \(secretFile\), .* --insecure \(insecure\)$/)
-    expect(start(host, { secret, allowPlain: true })).toThrow(/remove --allow-plain .* --insecure/)
-    for (const options of [{ secret }, { insecure: true }]) expect(start(host, options)).not.toThrow()
-  }
-  for (const host of ['localhost', '::1', '127.0.0.2']) expect(start(host)).not.toThrow()
-})
+test.each(['clientHost', 'raftHost'])(
+  'a %s beyond loopback needs a secret without allowPlain, or insecure',
+  (field) => {
+    const start =
+      (host: string, options = {}) =>
+      () =>
+        refuseIfExposed({ clientHost: HOST, raftHost: HOST, [field]: host, ...options })
+    const secret = makeSecret()
+    for (const host of ['0.0.0.0', '::', '', '10.0.0.1', '127.0.0.1.example']) {
+      expect(start(host)).toThrow(/INVALID_ARGUMENT: .* --secret-file \(secretFile\), .* --insecure \(insecure\)$/)
+      expect(start(host, { secret, allowPlain: true })).toThrow(/remove --allow-plain .* --insecure/)
+      for (const options of [{ secret }, { insecure: true }]) expect(start(host, options)).not.toThrow()
+    }
+    for (const host of ['localhost', '::1', '127.0.0.2']) expect(start(host)).not.toThrow()
+  },
+)
 
 test.skipIf(process.platform === 'win32')('a node warns about a world-readable secret file', () => {
   const { secretFile } = new NodeProcesses()

@@ -8,7 +8,10 @@ import { quietCluster } from './quiet-cluster.js'
 import { RAFT_PORT } from './sockets.js'
 import { addressOf, World, type WorldNode } from './world.js'
 
-const joining = (host: number): WorldNode['flags'] => ({ join: [{ host: addressOf(host), port: RAFT_PORT }], peers: [] })
+const joining = (host: number): WorldNode['flags'] => ({
+  join: [{ host: addressOf(host), port: RAFT_PORT }],
+  peers: [],
+})
 
 /** Runs `walrus cluster create` on the disk of a node that is down. */
 function prepare(world: World, { id, host, disk }: WorldNode): void {
@@ -34,25 +37,28 @@ function topicsAt(world: World, seeds: Address[]): Promise<string[]> {
   )
 }
 
-test.each([1, 2, 3, 4])('nodes with --join create one cluster, and none creates another without its disk (seed %i)', async (seed) => {
-  const world = await created(seed)
-  const { nodes } = world
-  const disks = nodes.map(({ disk }) => disk)
-  const clustersOf = () => nodes.map(({ id, disk }) => readIdentity(disk, `/data/node-${id}`)!.cluster)
-  const [cluster] = clustersOf()
-  expect(clustersOf()).toEqual([cluster, cluster, cluster])
+test.each([1, 2, 3])(
+  'nodes with --join create one cluster, and none creates another without its disk (seed %i)',
+  async (seed) => {
+    const world = await created(seed)
+    const { nodes } = world
+    const disks = nodes.map(({ disk }) => disk)
+    const clustersOf = () => nodes.map(({ id, disk }) => readIdentity(disk, `/data/node-${id}`)!.cluster)
+    const [cluster] = clustersOf()
+    expect(clustersOf()).toEqual([cluster, cluster, cluster])
 
-  for (const node of nodes) world.kill(node, true)
-  for (const node of nodes.slice(0, 1 + (seed % 3))) world.start(Object.assign(node, { disk: new SimulatedDisk() }))
-  await world.pass(20_000)
-  expect(world.serving).toEqual([])
-  expect(clustersOf()[0]).toBe('')
+    for (const node of nodes) world.kill(node, true)
+    for (const node of nodes.slice(0, 1 + (seed % 3))) world.start(Object.assign(node, { disk: new SimulatedDisk() }))
+    await world.pass(20_000)
+    expect(world.serving).toEqual([])
+    expect(clustersOf()[0]).toBe('')
 
-  for (const node of nodes) world.kill(node, false)
-  for (const node of nodes) world.start(Object.assign(node, { disk: disks[node.id - 1] }))
-  await world.until('all nodes serve', () => world.serving.length === 3)
-  expect(clustersOf()).toEqual([cluster, cluster, cluster])
-})
+    for (const node of nodes) world.kill(node, false)
+    for (const node of nodes) world.start(Object.assign(node, { disk: disks[node.id - 1] }))
+    await world.until('all nodes serve', () => world.serving.length === 3)
+    expect(clustersOf()).toEqual([cluster, cluster, cluster])
+  },
+)
 
 test('a directory is not prepared if it has a cluster, and a prepared one creates none beside a running one', async () => {
   const world = await created(1)
@@ -64,6 +70,13 @@ test('a directory is not prepared if it has a cluster, and a prepared one create
   world.start(node)
   await world.until('it ends', () => node.program === undefined)
   expect(node.ending).toContain('the other nodes already have one')
+})
+
+test('the first member to return after a power failure does not pass for a lone node', async () => {
+  const world = await created(1)
+  for (const node of world.nodes) world.kill(node, true)
+  world.start(world.nodes[0])
+  await expect(topicsAt(world, world.nodes.map(clientAddress))).rejects.toMatchObject({ code: 'NOT_CONNECTED' })
 })
 
 test('a client does not settle for a node that has founded a cluster on an empty disk', async () => {

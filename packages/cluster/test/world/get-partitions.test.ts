@@ -16,7 +16,8 @@ test('GET delivers each record of every partition once, across added partitions 
     const answers: unknown[] = []
     const takers = world.serving.map(async (node) => {
       const text = new Client(world, node)
-      for (let answer = await text.ask('GET lines'); answer !== 'EMPTY'; answer = await text.ask('GET lines')) answers.push(answer)
+      for (let answer = await text.ask('GET lines'); answer !== 'EMPTY'; answer = await text.ask('GET lines'))
+        answers.push(answer)
     })
     await done(Promise.all(takers))
     return answers.sort()

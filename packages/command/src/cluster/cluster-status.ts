@@ -11,7 +11,16 @@ import { jsonOfResponse } from '../output/json-keys.js'
 import { count } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { renderTable } from '../output/table.js'
-import { ALIVE_S, type ClusterOptions, clusterOption, chooseNode, isFinal, type NodeOptions, nodeAt, WAIT_NOTICE_MS } from '../text-protocol/ask.js'
+import {
+  ALIVE_S,
+  type ClusterOptions,
+  clusterOption,
+  chooseNode,
+  isFinal,
+  type NodeOptions,
+  nodeAt,
+  WAIT_NOTICE_MS,
+} from '../text-protocol/ask.js'
 import { type ClusterHealth, exitCodeOfHealth, healthOf, refusalText } from './cluster-health.js'
 import { securityLines } from './security-text.js'
 

@@ -293,7 +293,10 @@ export class GroupApi implements Part {
     const key = { group: GET_GROUP, topic, createdMs, partition: number }
     const trimmed = (): number => catalog.trimmed(partition)
     // Report 0 as the first offset, because other replicas may have records that the partition leader's files lack.
-    const endsOf = async (_topic: string, each: number): Promise<OffsetBounds> => ({ ...(await reads.endsOf(catalog.keyOf(topic, each))), first: 0 })
+    const endsOf = async (_topic: string, each: number): Promise<OffsetBounds> => ({
+      ...(await reads.endsOf(catalog.keyOf(topic, each))),
+      first: 0,
+    })
     const member = new GetMember({
       key,
       cursors,
