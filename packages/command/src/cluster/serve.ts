@@ -6,7 +6,7 @@ import type { Address } from '@walrus-log/cluster/internal/net/link.js'
 import { type LineOf, type LogFormat, type LogLevel, linesOf } from '@walrus-log/cluster/internal/node/node-log.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '@walrus-log/cluster/internal/node/options.js'
 import { nodeSecretOf } from '@walrus-log/cluster/internal/security/credentials.js'
-import { PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
+import { FILE_MODE, PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
@@ -190,7 +190,7 @@ async function serve(options: ServeOptions, context: CommandContext): Promise<nu
 
 function openLogFile(name: string): number {
   try {
-    return openSync(name, 'a')
+    return openSync(name, 'a', FILE_MODE)
   } catch (cause) {
     const message = `the log file cannot be written (${(cause as Error).message}); name another one with --log-file`
     throw new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'logFile' })

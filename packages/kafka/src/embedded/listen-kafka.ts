@@ -11,6 +11,7 @@ import {
   isError,
   isPromise,
   processWarning,
+  requireNetPermission,
   shown,
   threadNotStarted,
   WalrusError,
@@ -37,6 +38,7 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'walrus' })
   }
   const { settings, hooks } = checkKafkaOptions(options)
+  requireNetPermission("Kafka's listener", 'port')
   const handle = walrus.handle()
   const ownership = (walrus as { ownership?(user: string): LogOwnership | undefined }).ownership?.('listenKafka')
   if (ownership === undefined) return listenOn(handle, settings, hooks)
