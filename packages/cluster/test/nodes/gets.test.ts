@@ -96,7 +96,7 @@ test('grants alone make a coordinator shorten the cursor log', async () => {
       status: async () => ({ isHolding: true, lease: 1, first: 0, committed: 0, next: 0 }),
       with: () => ({ append: async () => true }),
     },
-    tell: { forget: (before: number) => forgotten.push(before) },
+    offer: { forget: (before: number) => forgotten.push(before) },
   } as unknown as ActorRef<ReplicaProtocol>
   const cursors = await CoordinatorCursors.open(
     { ...thisMachine, sooner: () => 0 },
