@@ -71,14 +71,19 @@ const bufferPrototype = Buffer.prototype
 const isOwn = objectPrototype.hasOwnProperty
 const dateToJson = Date.prototype.toJSON
 
+const KEYS_KEPT = 64
+/** Valid keys, by their position in a walk. Most values have the keys of an earlier one, and comparing a key is faster than checking it. */
+const checkedKeys = new Array<string>(KEYS_KEPT).fill('')
+
 type Key = string | number
 type WithToJson = { toJSON?: unknown }
 
 /** One pass over a value. `levels` is the number of objects and arrays that may still be opened. */
 class Walk {
   readonly #form: StoredForm
-  /** Never less than the room that the encoded value leaves in a record. */
+  /** A member counts as one byte, and a string or binary data as its length. */
   #bytesLeft = RECORD_BYTES_MAX
+  #keys = 0
 
   constructor(form: StoredForm) {
     this.#form = form
@@ -165,14 +170,21 @@ class Walk {
   #object(object: object, levels: number): object {
     if (levels === 0) return this.#refuse(object, TOO_DEEP)
     const members = object as Record<string, unknown>
+    const isJson = this.#form === 'json'
     let copy: Record<string, unknown> | undefined
+    let bytes = 0
     for (const key in members) {
       if (!isOwn.call(members, key)) continue
       const member = members[key]
-      // JSON omits some members, but each has been in memory, so a value with that many cannot be an ordinary one.
-      this.#spend(1)
+      bytes++
       try {
-        if (this.#form !== 'json') this.#checkKey(key)
+        if (!isJson && key !== checkedKeys[this.#keys++ % KEYS_KEPT]) this.#checkKey(key)
+        // Most members are handled here, without a call.
+        if (typeof member === 'number' ? Number.isFinite(member) : typeof member === 'boolean') continue
+        if (typeof member === 'string' && isJson) {
+          bytes += member.length
+          continue
+        }
         const stored = this.member(member, key, levels - 1)
         if (Object.is(stored, member)) continue
         copy ??= { ...members }
@@ -181,12 +193,14 @@ class Walk {
         throw Refusal.within(thrown, object, stepTo(key))
       }
     }
+    this.#spend(bytes)
     return copy ?? object
   }
 
   #checkKey(key: string): void {
     if (key === '__proto__') this.#refuse(key, 'would be read back under another name; rename the property')
     else if (!key.isWellFormed()) this.#refuse(key, `has a name that ${HAS_LONE_SURROGATE}`)
+    else checkedKeys[(this.#keys - 1) % KEYS_KEPT] = key
   }
 
   /** The array may list the members of `holder`, a collection, which are then named by `step`. */
@@ -197,6 +211,7 @@ class Walk {
     let copy: unknown[] | undefined
     for (let index = 0; index < length; index++) {
       const member = array[index]
+      if (typeof member === 'number' && Number.isFinite(member)) continue
       try {
         const stored = this.member(member, index, levels - 1)
         if (Object.is(stored, member)) continue
