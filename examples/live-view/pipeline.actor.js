@@ -38,7 +38,7 @@ export default defineActor(
           // A message is dropped if the mailbox is full, so a slow stage does not hold up the others.
           for (let count = 0; count < PER_TICK; count++, n++) {
             producer.send(n)
-            for (const part of parts) part.tell.work(n)
+            for (const part of parts) part.tell.with({ onFull: 'drop' }).work(n)
           }
         })
       },
