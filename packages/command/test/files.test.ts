@@ -58,6 +58,11 @@ const accepted: Accepted[] = [
   },
   { name: 'sep-line-semicolon.csv', content: 'sep=;\r\nid;name\r\n1;Tea\r\n2;Coffee\r\n', values: tea },
   { name: 'old-mac-cr.csv', content: 'id,name\r1,Tea\r2,Coffee\r', values: tea },
+  {
+    name: 'old-mac-lf-in-cell.csv',
+    content: 'id,name,note\r1,Tea,"hot,\n""black""\n"\r2,Coffee,5" cup\r',
+    values: teaWith('note', 'hot,\n"black"\n', '5" cup'),
+  },
   { name: 'old-mac-cr.txt', content: 'one\rtwo\r', values: ['one', 'two'] },
   { name: 'converted-twice.csv', content: '"id","name"\r\r\r\n1,Tea\r\r\r\r\n\r\r\r\n2,"Coffee"\r\r\r\n', values: tea },
   {
@@ -240,6 +245,21 @@ const accepted: Accepted[] = [
     options: { encoding: 'shift_jis' },
     values: ['東京', '京'],
     rejects: [2, 4].map((line) => ({ line, reason: INVALID_TEXT })),
+  },
+  {
+    name: 'korean-windows.txt',
+    // The second line is 똠방, whose first syllable only code page 949 has.
+    content: Buffer.from('bcadbfef0a8c63b9e60a', 'hex'),
+    options: { encoding: 'euc-kr' },
+    values: ['서울'],
+    rejects: [{ line: 2, reason: INVALID_TEXT }],
+  },
+  {
+    name: 'hong-kong.txt',
+    content: Buffer.from('adbbb4e40a9def0a', 'hex'),
+    options: { encoding: 'big5-hkscs' },
+    values: ['香港'],
+    rejects: [{ line: 2, reason: INVALID_TEXT }],
   },
   {
     name: 'lone-surrogate.csv',

@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { crc32, gzipSync } from 'node:zlib'
+import { NESTING_MAX } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
 import { type IngestHooks, type IngestOptions, ingest } from '#cluster/index.js'
 import { suiteLog } from '../../actors/test/suite-log.js'
@@ -67,7 +68,7 @@ interface Stored {
 function asOldProgress({ files }: Stored): void {
   for (const file of files) {
     delete file.reportedBytes
-    for (const name of ['encoding', 'holeBytes', 'seams', 'lenientTo']) delete file.reading[name]
+    for (const name of ['encoding', 'holeBytes', 'seams', 'lenientTo', 'keepsStrays']) delete file.reading[name]
   }
 }
 
@@ -133,6 +134,7 @@ describe('an unterminated last line', () => {
     ['a.txt', {}, 'one\rtwo\rthr', 'ee\r', ['one', 'two', 'three']],
     ['a.csv', {}, 'a,b\nx,y\nx,z', 'z\n', ['{"a":"x","b":"y"}', '{"a":"x","b":"zz"}']],
     ['a.csv', {}, 'a,b\nx,"y"\nx,"z\nz\n', 'z"\n', ['{"a":"x","b":"y"}', '{"a":"x","b":"z\\nz\\nz"}']],
+    ['a.csv', {}, 'a,b\rx,y\rx,"z\nz\n', 'z"\r', ['{"a":"x","b":"y"}', '{"a":"x","b":"z\\nz\\nz"}']],
     ['a.txt', { encoding: 'latin1' }, 'one\ncaf', '\xe9\n', ['one', 'café']],
     ['a.txt', { encoding: 'utf-16le' }, 'a\0\n\0b\0c', '\0\n\0', ['a', 'bc']],
   ])('of %s waits until it is complete (%j, %j)', async (name, options, first, second, expected) => {
@@ -174,6 +176,70 @@ describe('an unterminated last line', () => {
     add('nohup.out', 'four\n')
     expect(await run()).toMatchObject({ records: 1, notes: [], verified: true })
     expect(await values()).toEqual(['one', 'tw', 'two and a half', 'three', 'four'])
+  })
+})
+
+describe('a record that 0.9.0 stored, and that is now rejected', () => {
+  const DEEP = `${'['.repeat(NESTING_MAX + 1)}${']'.repeat(NESTING_MAX + 1)}\n`
+  const FILES = [
+    ['a.csv', 'id,name\n1,Tea\n', 'id,name\n', '2,Coffee\n'],
+    ['a.ndjson', '{"n":1}\n', DEEP, '{"n":2}\n'],
+  ]
+  const delimitersOf = (edit: (change: (stored: Stored) => void) => void): unknown[] => {
+    const delimiters: unknown[] = []
+    edit(({ files }) => delimiters.push(...files.map(({ reading }) => reading['delimiter'])))
+    return delimiters
+  }
+
+  it.each(FILES)('still counts in %s if 0.9.0 has read that file', async (name, first, stray, next) => {
+    const { add, run, edit } = setUp()
+    add(name, first)
+    await run()
+    edit(asOldProgress)
+    for (const line of [stray, next]) {
+      add(name, line)
+      expect(await run()).toMatchObject({ records: 1, rejected: 0, verified: true })
+    }
+    expect(delimitersOf(edit)).toEqual([','])
+  })
+
+  it.each(FILES)('closes %s to 0.9.0 before a later record is sent', async (name, first, stray, next) => {
+    const { add, run, edit } = setUp()
+    const closed = [expect.stringContaining('0.10.0')]
+    add(name, first)
+    await run()
+    expect(delimitersOf(edit)).toEqual([','])
+    add(name, stray + next)
+    let whileSending: unknown
+    const onReject = () => {
+      whileSending = delimitersOf(edit)
+    }
+    expect(await run({}, { onReject })).toMatchObject({ records: 1, rejected: 1, verified: true })
+    expect(whileSending).toEqual(closed)
+    add(name, next)
+    expect(await run()).toMatchObject({ records: 1, rejected: 0, verified: true })
+    expect(delimitersOf(edit)).toEqual(closed)
+  })
+})
+
+describe('a table', () => {
+  it.each(['00,EUR\n', '\n'])('that was cut within a row is resumed once it continues with %j', async (rest) => {
+    const { add, run, values } = setUp()
+    add('a.csv', 'id,cents,currency\n1,1200,EUR\n2,34')
+    expect(await run({ resume: false })).toMatchObject({ records: 1, rejects: [{ line: 3 }] })
+    add('a.csv', `${rest}3,5600,EUR\n`)
+    expect(await run()).toMatchObject({ records: 2, rejected: 0, verified: true })
+    expect((await values()).map((value) => JSON.parse(value).id)).toEqual(['1', '2', '3'])
+  })
+
+  it('that is followed by another is all that is stored, and every run says so', async () => {
+    const { add, run, file } = setUp()
+    add('a.csv', `day,visitors\n${'1,20\n'.repeat(100)}\nchannel,visits\n${'search,412\n'.repeat(50_000)}`)
+    const rejects = [{ line: 103, reason: expect.stringContaining('another table') }]
+    expect(await run()).toMatchObject({ records: 100, rejects, verified: true })
+    fs.writeFileSync(file('a.csv.gz'), gzipSync(fs.readFileSync(file('a.csv'))))
+    fs.rmSync(file('a.csv'))
+    expect(await run()).toMatchObject({ records: 0, resumed: 100, rejects, verified: true })
   })
 })
 

@@ -3,12 +3,25 @@ import { type InputSource, PeekingSource } from './peeking-source.js'
 /** How many bytes are transcoded at a time. */
 const DECODED_BYTES = 64 * 1024
 
-const REPLACEMENT = Buffer.from('\ufffd')
+/** U+FFFD. These patterns match UTF-8, with one character for each byte. */
+const REPLACEMENT = /\xef\xbf\xbd/g
+const REPLACEMENT_OR_C1_CONTROL = /\xef\xbf\xbd|\xc2[\x80-\x9f]/g
+
+/**
+ * What Node's decoder makes of bytes that it does not know, where that is more than U+FFFD. The Hangul that code page 949 adds to EUC-KR
+ * begins with a control character, and the Hong Kong characters of Big5 become private ones, from U+E000 to U+F8FF.
+ */
+const UNKNOWN: Record<string, RegExp> = {
+  'euc-kr': REPLACEMENT_OR_C1_CONTROL,
+  'euc-jp': REPLACEMENT_OR_C1_CONTROL,
+  big5: /\xef\xbf\xbd|\xc2\x80|(?:\xee.|\xef[\x80-\xa3])./g,
+}
+
 /** A byte that never occurs in UTF-8. */
 const INVALID_BYTE = 0xff
 
 /**
- * Converts text from another encoding to UTF-8. Each replacement character becomes invalid UTF-8 of the same length, so that the parsers
+ * Converts text from another encoding to UTF-8. Each character that stands for unknown bytes becomes invalid UTF-8 of the same length, so that the parsers
  * reject its record, and chunks end where they would with the character.
  */
 export class DecodedSource extends PeekingSource {
@@ -19,7 +32,7 @@ export class DecodedSource extends PeekingSource {
   #isEnd = false
   #lenientBytes: number
 
-  /** The first `lenientBytes` of the source keep their replacement characters. */
+  /** The first `lenientBytes` of the source keep such characters. */
   constructor(source: InputSource, encoding: string, lenientBytes: number) {
     super()
     this.#lenientBytes = lenientBytes
@@ -44,7 +57,7 @@ export class DecodedSource extends PeekingSource {
       const stream = !this.#isEnd && bytesRead !== lenientBytes
       this.#text = Buffer.from(this.#decoder.decode(this.#encoded.subarray(0, bytesRead), { stream }))
       if (lenientBytes > 0) this.#lenientBytes -= bytesRead
-      else invalidateReplacements(this.#text)
+      else invalidate(this.#text, UNKNOWN[this.#decoder.encoding] ?? REPLACEMENT)
     }
     const bytesRead = this.#text.copy(space)
     this.#text = this.#text.subarray(bytesRead)
@@ -56,7 +69,7 @@ export class DecodedSource extends PeekingSource {
   }
 }
 
-function invalidateReplacements(text: Buffer): void {
-  for (let at = text.indexOf(REPLACEMENT); at !== -1; at = text.indexOf(REPLACEMENT, at))
-    text.fill(INVALID_BYTE, at, at + REPLACEMENT.length)
+function invalidate(text: Buffer, characters: RegExp): void {
+  for (const { 0: bytes, index } of text.toString('latin1').matchAll(characters))
+    text.fill(INVALID_BYTE, index, index + bytes.length)
 }

@@ -389,6 +389,7 @@ class IngestRun {
       isExport: this.#inputs.some(isExport),
       tally: this.#tally,
       onTallied: () => this.#reportProgress(startMs),
+      onStricter: (fileIndex) => this.#resumption?.markStricter(fileIndex),
     })
     // Progress is timed from here, which excludes starting the threads.
     const startMs = nowMs()

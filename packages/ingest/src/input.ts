@@ -22,6 +22,8 @@ export interface Input {
   encoding: string | undefined
   /** Up to this position, an earlier version has stored invalid bytes as U+FFFD, so their records still count. Unused for UTF-8. */
   lenientTo?: number | undefined
+  /** A release up to 0.9.0 has read the file, and has stored the records that `Screen` finds, so they still count. */
+  keepsStrays?: boolean | undefined
   /** The number of NUL bytes at the start, which are not read. `copytruncate` leaves them if the writer keeps its position. */
   holeBytes?: number | undefined
   /** Set by `openInput` for a file that is not compressed. */

@@ -1,6 +1,7 @@
 import { boundariesOf } from '#ingest/boundaries/boundaries-of.js'
 import { tableLayout } from '#ingest/detect/table.js'
 import { ChunkCutter, type SourceCut } from '#ingest/feed/chunk-cutter.js'
+import { Screen } from '#ingest/feed/screen.js'
 import type { Format } from '#ingest/format.js'
 import type { Layout } from '#ingest/layout.js'
 import { parseChunk } from '#ingest/parse/parse-chunk.js'
@@ -44,7 +45,19 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
   const tally = new Tally(() => {})
   const outcome: CutOutcome = { values: [], keys: [], rejects: [], position: { line: 0, byte: 0 }, chunksCount: 0 }
 
+  const screen = new Screen({ encoding: undefined, layout: { format, table } })
+  let hasTableEnded = false
+
   const take = (cut: SourceCut) => {
+    if (hasTableEnded) return
+    if (cut.kind === 'refusal') return parse(cut)
+    const { chunk, strays, tableEnd } = screen.examine(cut, outcome.chunksCount === 0 ? headBytes : 0)
+    parse(chunk, strays)
+    hasTableEnded = tableEnd !== undefined
+    if (tableEnd) parse({ kind: 'refusal', reason: tableEnd, line: 0, newlines: 0, sourceBytes: 0 })
+  }
+
+  const parse = (cut: SourceCut, strays?: Map<number, string>) => {
     const content = { records: 0, bytes: 0, sum: 0 }
     const result = { file: '', fileIndex: 0, sourceBytes: cut.sourceBytes, content, there: content }
     if (cut.kind === 'refusal') {
@@ -56,7 +69,7 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
     const rejects = new ChunkRejects()
     const { keyField } = options
     const { bytes, length, spans } = cut
-    const input = { format, bytes, length, spans, rowsStart, table, keyField }
+    const input = { format, bytes, length, spans, strays, rowsStart, table, keyField }
     for (const { value, key } of parseChunk(input, rejects)) {
       outcome.values.push(Buffer.from(value!).toString())
       outcome.keys.push(key as string | undefined)

@@ -49,6 +49,11 @@ export function skipSpace(bytes: Uint8Array, from: number, to: number): number {
   return position
 }
 
+/** Turns each carriage return into a line feed. */
+export function replaceReturns(bytes: Uint8Array): void {
+  for (let at = bytes.indexOf(CARRIAGE_RETURN); at !== -1; at = bytes.indexOf(CARRIAGE_RETURN, at)) bytes[at] = NEWLINE
+}
+
 export function countNewlines(bytes: Uint8Array, from: number, to: number): number {
   let count = 0
   let position = bytes.indexOf(NEWLINE, from)

@@ -34,7 +34,7 @@ export function detectLayout(head: InputHead, hints: Hints): Layout | undefined 
   if (!isText(head, hints)) return undefined
   const isMarked = head.bytes.indexOf(BYTE_ORDER_MARK) === 0
   const bytes = withoutEndMark(isMarked ? head.bytes.subarray(BYTE_ORDER_MARK.length) : head.bytes, head.isEnd)
-  const isOldMac = hasReturnsOnly(bytes)
+  const isOldMac = hasReturnsOnly(bytes) || (hasQuotedCells(hints) && hasReturnsOnly(withoutQuoted(bytes)))
   if (isOldMac && !head.isLast) return undefined
   const text = {
     ...head,
@@ -50,6 +50,16 @@ export function detectLayout(head: InputHead, hints: Hints): Layout | undefined 
 
 function withoutEndMark(bytes: Buffer, isEnd: boolean): Buffer {
   return isEnd && bytes.at(-1) === 0x1a ? bytes.subarray(0, -1) : bytes
+}
+
+const hasQuotedCells = ({ format, columns, quote, path = '' }: Hints): boolean =>
+  quote !== 'none' && (columns !== undefined || (format ?? formatOfName(path)) === 'csv')
+
+/** Empties the quoted cells of a table, whose line breaks may differ from those between the rows. The last cell may be incomplete. */
+function withoutQuoted(bytes: Buffer): Buffer {
+  // A line break with a carriage return would become two, so its cell is kept.
+  const emptied = (cell: string): string => (cell.includes('\r\n') ? cell : '""')
+  return Buffer.from(bytes.toString('latin1').replace(/(?<![\w\x80-\xff])"[^"]*(?:"|$)/g, emptied), 'latin1')
 }
 
 /** Whether lines end with only a carriage return. Ignores the last line ending, which another program may have added. */

@@ -14,6 +14,9 @@ interface List {
   start: number
 }
 
+/** Deeper arrays are not looked for, since each one's path costs time and memory. */
+const PATH_DEPTH_MAX = 32
+
 const STRING = /"(?:[^"\\]|\\.)*"/sy
 const COLON = /\s*:\s*/y
 
@@ -46,7 +49,8 @@ function scanObject(text: string, from: number): Found {
       if (COLON.test(text)) name = Buffer.from(string.slice(1, -1), 'latin1').toString()
       else if (names.length === 1 && name === 'type') isCollection ||= string === '"FeatureCollection"'
     } else if (character === '[') {
-      if (listDepth++ === 0) lists.push({ path: [...names.slice(1), name].join('.'), start: at + 1 })
+      if (listDepth++ === 0 && names.length <= PATH_DEPTH_MAX)
+        lists.push({ path: [...names.slice(1), name].join('.'), start: at + 1 })
     } else if (character === ']') {
       listDepth--
     } else if (listDepth === 0 && character === '{') {

@@ -1,13 +1,15 @@
 import { stat } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 import { type Codec, RECORD_BYTES_MAX } from '@walrus-log/core'
-import { CARRIAGE_RETURN, NEWLINE } from '../boundaries/boundaries.js'
+import { replaceReturns } from '../boundaries/boundaries.js'
 import { boundariesOf } from '../boundaries/boundaries-of.js'
 import { encodingOf, type Input } from '../input.js'
 import { codecOf, type Layout } from '../layout.js'
+import { oneLine } from '../parse/rejects.js'
 import type { InputSource } from '../peeking-source.js'
 import { crcOfZeros, openSource } from '../source.js'
 import { ChunkCutter, type SourceCut } from './chunk-cutter.js'
+import { Screen, type Screened } from './screen.js'
 import { CHUNK_BYTES, type Sink } from './sink.js'
 
 /** The size limit for a line or row of an export. JSON escapes a control character as six characters, and the line must fit into one string. */
@@ -81,6 +83,7 @@ class InputFeed {
   readonly #input: OpenInput
   readonly #fileIndex: number
   readonly #sink: Sink
+  readonly #screen: Screen
   #cuts = 0
   /** The source bytes of the submitted cuts. */
   #position = 0
@@ -88,6 +91,8 @@ class InputFeed {
   #crc: number
   #isComplete = false
   #isFirst = true
+  /** Another table has begun, so the rest of the input is not read. */
+  #hasTableEnded = false
 
   constructor(input: OpenInput, fileIndex: number, sink: Sink, reportedBytes: number) {
     this.#reportedBytes = reportedBytes
@@ -95,6 +100,7 @@ class InputFeed {
     this.#input = input
     this.#fileIndex = fileIndex
     this.#sink = sink
+    this.#screen = new Screen(input)
     this.cutter = new ChunkCutter({
       boundaries: boundariesOf(input.layout),
       headBytes: input.layout.headBytes,
@@ -108,11 +114,11 @@ class InputFeed {
   /** The CRC of the file's bytes, if all were read without transcoding or seams. */
   get crc(): number | undefined {
     const isVerbatim = encodingOf(this.#input) === 'utf-8' && !this.#input.seams?.length
-    return this.#isComplete && isVerbatim ? this.#crc : undefined
+    return this.#isComplete && !this.#hasTableEnded && isVerbatim ? this.#crc : undefined
   }
 
   get isOver(): boolean {
-    return this.cutter.isOver || this.#sink.isStopped
+    return this.cutter.isOver || this.#hasTableEnded || this.#sink.isStopped
   }
 
   /**
@@ -128,7 +134,7 @@ class InputFeed {
     arrived.catch(() => {})
     for (;;) {
       await this.#cutAll()
-      if (this.#sink.isStopped) return false
+      if (this.#hasTableEnded || this.#sink.isStopped) return false
       await Promise.race([arrived, this.#sink.changed()])
       if (hasArrived) {
         await arrived
@@ -139,10 +145,7 @@ class InputFeed {
 
   async filled(bytes: Uint8Array): Promise<void> {
     this.#crc = crc32(bytes, this.#crc)
-    if (this.#input.layout.isOldMac) {
-      for (let at = bytes.indexOf(CARRIAGE_RETURN); at !== -1; at = bytes.indexOf(CARRIAGE_RETURN, at))
-        bytes[at] = NEWLINE
-    }
+    if (this.#input.layout.isOldMac) replaceReturns(bytes)
     this.cutter.filled(bytes.length)
     await this.#cutAll()
   }
@@ -169,16 +172,30 @@ class InputFeed {
     }
   }
 
-  /** Rejects the whole input. */
+  /** Rejects the rest of the input, whatever earlier runs have reported. */
   refuse(reason: string): Promise<void> {
     this.#reportedBytes = 0
-    return this.#submit({ kind: 'refusal', reason, line: 0, newlines: 0, sourceBytes: 0 })
+    return this.#pass({ kind: 'refusal', reason, line: 0, newlines: 0, sourceBytes: 0 })
   }
 
   async #submit(cut: SourceCut): Promise<void> {
+    if (this.#hasTableEnded) return
+    if (cut.kind === 'refusal') return this.#pass(cut)
+    const screened = this.#screen.examine(cut, this.#rowsStart)
+    await this.#pass(screened.chunk, screened)
+    if (screened.tableEnd === undefined) return
+    this.#hasTableEnded = true
+    await this.refuse(oneLine(screened.tableEnd))
+  }
+
+  get #rowsStart(): number {
+    return this.#isFirst ? this.#input.layout.headBytes : 0
+  }
+
+  async #pass(cut: SourceCut, screened?: Screened): Promise<void> {
     const { name: file, layout } = this.#input
-    const { format, table, codec, headBytes } = layout
-    const rowsStart = this.#isFirst ? headBytes : 0
+    const { format, table, codec } = layout
+    const rowsStart = this.#rowsStart
     if (cut.kind === 'chunk') this.#isFirst = false
     this.#position += cut.sourceBytes
     const unreportedBytes = this.#position - this.#reportedBytes
@@ -190,6 +207,8 @@ class InputFeed {
       fileIndex: this.#fileIndex,
       number: this.#cuts++,
       reportedBytes: isReported ? Number.POSITIVE_INFINITY : partBytes,
+      isStricter: screened?.isStricter ?? false,
+      strays: screened?.strays.size ? screened.strays : undefined,
       rowsStart,
       table,
       format,

@@ -2,10 +2,11 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { RECORD_BYTES_MAX } from '@walrus-log/core'
-import { CARRIAGE_RETURN, countNewlines, NEWLINE } from '../boundaries/boundaries.js'
+import { CARRIAGE_RETURN, countNewlines, NEWLINE, replaceReturns } from '../boundaries/boundaries.js'
 import { boundariesOfTable } from '../boundaries/boundaries-of.js'
 import { encodingOf, type Input } from '../input.js'
 import type { Layout } from '../layout.js'
+import { tooDeepIn } from '../parse/nesting.js'
 import { hasLogName } from '../rotation.js'
 import { hasWriter } from './writers.js'
 
@@ -61,12 +62,12 @@ export async function wholeLinesBytes(file: File, layout: Layout, isResume: bool
     // The time of modification may have been copied from a host with a wrong clock.
     const isQuiet = Math.min(mtimeMs, ctimeMs) < Date.now() - QUIET_MS
     let start = await lastLineStart(handle, file, isOldMac)
-    const hasQuotes = table?.quote === 'around' && !isOldMac && newlineOf(encodingOf(file)).length === 1
+    const hasQuotes = table?.quote === 'around' && newlineOf(encodingOf(file)).length === 1
     if (hasQuotes && !isQuiet) start = await lastRowStart(handle, file, layout, start)
     if (start === sizeBytes) return sizeBytes
     if (isJsonLines && sizeBytes - start <= RECORD_BYTES_MAX) {
       const line = new TextDecoder(file.encoding).decode(await read(handle, start, sizeBytes))
-      if (BEGINNING.test(line) ? isJson(line) : !isResume) return sizeBytes
+      if (BEGINNING.test(line) ? isFinal(line) : !isResume) return sizeBytes
     }
     return isQuiet && !(await hasWriter(path)) ? sizeBytes : start
   } finally {
@@ -99,6 +100,7 @@ async function lastRowStart(handle: FileHandle, file: File, layout: Layout, to: 
     const from = start + row.length
     const bytes = Buffer.concat([row, await read(handle, from, Math.min(from + BLOCK_BYTES * 16, to))])
     if (bytes.length === row.length) break
+    if (layout.isOldMac) replaceReturns(bytes)
     let end = boundaries.last(bytes, row.length, bytes.length)
     const strayEnd = end === -1 && bytes.length > RECORD_BYTES_MAX ? boundaries.giveUp() : undefined
     if (strayEnd !== undefined) end = Math.max(strayEnd, boundaries.last(bytes, strayEnd, bytes.length))
@@ -115,7 +117,9 @@ async function read(handle: FileHandle, from: number, to: number): Promise<Buffe
   return buffer.subarray(0, bytesRead)
 }
 
-function isJson(text: string): boolean {
+/** Whether no further text can make the line a record, or change it. */
+function isFinal(text: string): boolean {
+  if (tooDeepIn(Buffer.from(text), undefined).length > 0) return true
   try {
     JSON.parse(text)
     return true

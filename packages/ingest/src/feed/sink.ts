@@ -16,7 +16,10 @@ export interface FileCut {
   number: number
   /** An earlier run has reported the rejects in this many bytes of a chunk. For a rejected span, any positive number covers all of it. */
   reportedBytes: number
+  /** Release 0.9.0 may store a record of this chunk that this release rejects. */
+  isStricter: boolean
   /** See `ParserInput`. */
+  strays: ParserInput['strays']
   rowsStart: number
   table: ParserInput['table']
   format: ParserInput['format']

@@ -13,7 +13,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
   const isExact = rules <= RULES.exact
   const keyColumn = keyField === undefined ? -1 : columns.indexOf(keyField)
   const write = rowWriter(table)
-  const spans = rowSpans(text.bytes, rowsStart, text.bytes.length, table)
+  const spans = input.spans ?? rowSpans(text.bytes, rowsStart, text.bytes.length, table)
   const record: ParsedRecord = { value: text.bytes, key: undefined, position: 0 }
   let hasOpenLines: boolean | undefined
 
@@ -40,7 +40,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
       const position = spans[(from + index) * 2]
       const cells = rows[index]
       if (!isExact && isBlankRow(cells, text.bytes[position])) continue
-      const problem = problemOf(cells)
+      const problem = text.strays?.get(position) ?? problemOf(cells)
       if (problem !== undefined) {
         rejects.add(text.bytes, position, problem)
         continue

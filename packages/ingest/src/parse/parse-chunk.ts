@@ -7,7 +7,7 @@ import { parseJsonLines, parseJsonSpans, parseLines } from './text-parser.js'
 
 /** Yields the valid records of a chunk in order, and adds the others to `rejects`. */
 export function parseChunk(input: ParserInput, rejects: ChunkRejects): Generator<ParsedRecord> {
-  const text = new ChunkText(input.bytes, input.length)
+  const text = new ChunkText(input.bytes, input.length, input.strays)
   switch (input.format) {
     case 'lines':
       return parseLines(text, rejects)

@@ -28,8 +28,10 @@ export interface ParserInput {
   format: Format
   bytes: Uint8Array<ArrayBuffer>
   length: number
-  /** For JSON: the start and end position of each value, in pairs. */
+  /** The start and end position of each JSON value or CSV row, in pairs. Optional for CSV. */
   spans: Uint32Array<ArrayBuffer> | undefined
+  /** The reasons for rejecting the records that `Screen` has found, by position. */
+  strays?: ReadonlyMap<number, string> | undefined
   /** For CSV: the position of the first row, after any header. */
   rowsStart: number
   table: Table | undefined

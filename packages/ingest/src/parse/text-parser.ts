@@ -77,8 +77,9 @@ function setJson(
     if (isRequired) rejects.add(bytes, start, 'a value is missing before this comma or bracket')
     return false
   }
-  if (!text.isValid(start, end)) {
-    rejects.add(bytes, start, INVALID_TEXT)
+  const problem = text.isValid(start, end) ? text.strays?.get(from) : INVALID_TEXT
+  if (problem !== undefined) {
+    rejects.add(bytes, start, problem)
     return false
   }
   const json = text.text(start, end)

@@ -57,6 +57,8 @@ export interface ProducerPoolOptions {
   tally: Tally
   /** Called after each addition to the tally. */
   onTallied(): void
+  /** Awaited before a chunk with `isStricter` is sent. */
+  onStricter(fileIndex: number): Promise<void> | undefined
 }
 
 /** A cut that has been submitted but not yet tallied. */
@@ -171,6 +173,7 @@ export class ProducerPool implements Sink {
 
   /** Resolves once there is room for another cut. */
   async submit(fileCut: FileCut): Promise<void> {
+    if (fileCut.isStricter) await this.#options.onStricter(fileCut.fileIndex)
     this.#throwFailure()
     if (this.#isStopped) return
     const sequence = this.#submittedCount++
@@ -209,9 +212,9 @@ export class ProducerPool implements Sink {
 
   async #parse(sequence: number, flight: Flight, cut: Extract<SourceCut, { kind: 'chunk' }>): Promise<void> {
     const { keyField, isStrict, partitions } = this.#options
-    const { rowsStart, table, format, codec, fileIndex: file, number, reportedBytes } = flight.fileCut
+    const { strays, rowsStart, table, format, codec, fileIndex: file, number, reportedBytes } = flight.fileCut
     const { bytes, length, spans } = cut
-    const input: ParserInput = { format, bytes, length, spans, rowsStart, table, codec, keyField }
+    const input: ParserInput = { format, bytes, length, spans, strays, rowsStart, table, codec, keyField }
     // The stream depends only on the chunk's number in its file, so that every run chooses the same one.
     const { streams, streamFirst } = this.#places[file]
     const stream = (streamFirst + number) % streams

@@ -9,8 +9,9 @@ import { encodingOf, type Input, type Seam } from '../input.js'
 import { RULES } from '../layout.js'
 import { isSameLog } from '../rotation.js'
 import { openBytes } from '../source.js'
+import { endsWithStray } from './counting.js'
 import type { FileIdentity } from './file-identity.js'
-import type { SourceFile, SplitSettings } from './ingested-files.js'
+import { type SourceFile, type SplitSettings, withStricter } from './ingested-files.js'
 import { changed } from './recognition.js'
 
 /** Opens a file and detects its layout. `before` is what an earlier run used; the run's own options take precedence. */
@@ -46,9 +47,9 @@ export async function knownInput(
   key: string | undefined,
   open: Open,
 ): Promise<OpenInput> {
-  const { format, quote, holeBytes = 0, lenientTo = source.bytes } = source.reading
+  const { format, quote, holeBytes = 0, lenientTo = source.bytes, keepsStrays = true } = source.reading
   const encoding = await encodingFor(opened, source)
-  let input: OpenInput = { ...opened, lenientTo }
+  let input: OpenInput = { ...opened, lenientTo, keepsStrays }
   // After a rename, the extension may suggest a different format.
   const isOther = format !== input.layout.format || holeBytes !== (input.holeBytes ?? 0)
   if (input.refusal || isOther || encodingOf({ encoding }) !== encodingOf(input)) {
@@ -95,7 +96,7 @@ async function encodingFor(input: OpenInput, entry: SourceFile): Promise<string 
 }
 
 export function readingOf(input: OpenInput, key: string | undefined): SplitSettings {
-  const { holeBytes = 0, seams = [], lenientTo = 0 } = input
+  const { holeBytes = 0, seams = [], lenientTo = 0, keepsStrays = false } = input
   const { format, table, headBytes, list, isOldMac } = input.layout
   const { separator = ',', quote = 'around', isSpaced = false, rules = RULES.latest } = table ?? {}
   return {
@@ -113,6 +114,7 @@ export function readingOf(input: OpenInput, key: string | undefined): SplitSetti
     holeBytes,
     seams: seams.map(({ position }) => position),
     ...(encodingOf(input) !== 'utf-8' && { lenientTo }),
+    keepsStrays,
   }
 }
 
@@ -153,8 +155,8 @@ const OPTIONS = {
   list: 'records',
 } as const
 
-function checkReading(input: OpenInput, { path, reading }: SourceFile, key: string | undefined): void {
-  const now = readingOf(input, key)
+function checkReading(input: OpenInput, { path, reading: stored }: SourceFile, key: string | undefined): void {
+  const [reading, now] = [withStricter(stored, false), readingOf(input, key)]
   for (const name of Object.keys(OPTIONS) as (keyof typeof OPTIONS)[]) {
     if (reading[name] === now[name] || (reading[name] === null && name !== 'key')) continue
     const before = name === 'headBytes' ? 'another value' : JSON.stringify(reading[name])
@@ -175,6 +177,7 @@ async function grownInput(
     )
   }
   if (input.sizeBytes! <= bytes || (await hasLineEndAt(input, identity, bytes))) return input
+  if (input.layout.format === 'csv' && (await endsWithStray({ ...input, sizeBytes: bytes }))) return input
   // The earlier run may have stored the partial line as a record, which cannot be undone. A row of a table may span lines, so it is not repeated.
   const seam = input.layout.table ? undefined : await seamAt(input, identity, bytes)
   if (seam === undefined) {

@@ -6,6 +6,10 @@ import { parseChunk } from '../parse/parse-chunk.js'
 import type { ParsedRecord } from '../parse/parsed-record.js'
 import { ChunkRejects } from '../parse/rejects.js'
 
+const QUOTE = 0x22
+
+const IDLE: Omit<Sink, 'allocate' | 'submit'> = { isStopped: false, isStarved: false, changed: async () => {} }
+
 export interface RecordCounts {
   /** The number of records in each stream. */
   records: number[]
@@ -31,12 +35,12 @@ export async function countRecords(
   const counted: RecordCounts = { records: Array<number>(streams).fill(0), cuts: 0 }
   // The cutter copies a chunk's unfinished line into the next buffer before it submits the chunk, so one buffer would not do.
   const allocate = () => new Uint8Array(CHUNK_BYTES)
-  const submit = async ({ cut, rowsStart, table, format, codec }: FileCut): Promise<void> => {
+  const submit = async ({ cut, strays, rowsStart, table, format, codec }: FileCut): Promise<void> => {
     const stream = (streamFirst + counted.cuts++) % streams
     if (cut.kind === 'refusal') return
     const { bytes, length, spans } = cut
     const parsed = parseChunk(
-      { format, bytes, length, spans, rowsStart, table, codec, keyField: key },
+      { format, bytes, length, spans, strays, rowsStart, table, codec, keyField: key },
       new ChunkRejects(),
     )
     for (const record of parsed) {
@@ -44,7 +48,18 @@ export async function countRecords(
       counted.records[streamOf(record, stream, partitions)]++
     }
   }
-  const sink: Sink = { isStopped: false, isStarved: false, changed: async () => {}, allocate, submit }
-  await feed([input], sink, undefined)
+  await feed([input], { ...IDLE, allocate, submit }, undefined)
   return counted
+}
+
+/** Whether the last row of a table is rejected as a stray, for example because it was cut. */
+export async function endsWithStray(input: OpenInput): Promise<boolean> {
+  let isStray = false
+  const submit = async ({ cut, strays }: FileCut): Promise<void> => {
+    if (cut.kind === 'refusal' || !strays?.has(cut.spans!.at(-2)!)) isStray = false
+    // After an open quote, some lines of the cut row may have been stored as rows.
+    else isStray = cut.bytes.subarray(0, cut.length).filter((byte) => byte === QUOTE).length % 2 === 0
+  }
+  await feed([input], { ...IDLE, allocate: () => new Uint8Array(CHUNK_BYTES), submit }, undefined)
+  return isStray
 }

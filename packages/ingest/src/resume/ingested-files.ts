@@ -30,6 +30,18 @@ export interface SplitSettings extends Pick<Table, 'quote' | 'isSpaced' | 'rules
   seams?: number[]
   /** See `Input`. Missing for UTF-8, and in entries up to 0.9.0, which were lenient throughout. */
   lenientTo?: number
+  /** See `Input`. It is not a version of `rules`, because 0.9.0 must drop it when it resumes the file. Missing means true. */
+  keepsStrays?: boolean
+}
+
+/** Release 0.9.0 refuses a file whose delimiter differs from the detected one, and quotes the stored delimiter in its message. */
+const NEEDS_NEWER = ' (only Walrus 0.10.0 or later can resume this file)'
+
+/** Whether the settings keep 0.9.0 from resuming the file, because it would count more records. */
+export const isStricter = ({ delimiter }: SplitSettings): boolean => delimiter.endsWith(NEEDS_NEWER)
+
+export function withStricter(reading: SplitSettings, isSet: boolean): SplitSettings {
+  return { ...reading, delimiter: reading.delimiter.replace(NEEDS_NEWER, '') + (isSet ? NEEDS_NEWER : '') }
 }
 
 /** Identifies a file regardless of its name. */

@@ -13,12 +13,14 @@ import {
   hasRecords,
   type IngestedFiles,
   isEmpty,
+  isStricter,
   nothingIngested,
   type SequenceRanges,
   type SourceFile,
   type SplitSettings,
   settle,
   splitGroup,
+  withStricter,
 } from './ingested-files.js'
 import type { Notes } from './notes.js'
 import { isPacked, type PackedLog } from './packed-log.js'
@@ -178,7 +180,7 @@ export class Resumption {
             ...(await identity.upTo(input.sizeBytes!)),
             crc: null,
             path: identity.path,
-            reading: readingOf(input, this.#key),
+            reading: withStricter(readingOf(input, this.#key), before !== undefined && isStricter(before.reading)),
             streams,
             streamFirst,
           }
@@ -189,6 +191,16 @@ export class Resumption {
     this.#ingested = begin(this.#ingested, run, replaced, nexts)
     await this.#notes.write(this.#ingested)
     return there
+  }
+
+  /** Durably keeps 0.9.0 from resuming one of the run's files. Call it before sending a chunk that 0.9.0 would count differently. */
+  async markStricter(fileIndex: number): Promise<void> {
+    const { files, groups } = this.#ingested
+    const index = groups.at(-1)!.files[fileIndex]
+    const file = files[index]
+    if (isStricter(file.reading)) return
+    this.#ingested = { files: files.with(index, { ...file, reading: withStricter(file.reading, true) }), groups }
+    await this.#notes.write(this.#ingested)
   }
 
   /** Stores which of the run's records belong to which file. */
@@ -257,7 +269,8 @@ async function takeRejected(
   reading: SplitSettings,
 ): Promise<SourceFile | undefined> {
   for (const entry of entries) {
-    const isSame = (entry.inode === file.inode || isSameLog(entry, file)) && isDeepEqual(entry.reading, reading)
+    const isSameFile = entry.inode === file.inode || isSameLog(entry, file)
+    const isSame = isSameFile && isDeepEqual(withStricter(entry.reading, false), reading)
     if (!isSame || !(await file.continues(entry))) continue
     entries.delete(entry)
     return entry
