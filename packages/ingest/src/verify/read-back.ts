@@ -47,7 +47,7 @@ async function readFrom(
   const content = emptyContent()
   const chains: RecordChain[] = []
   const tracks = new Map<number, Track>()
-  for await (const batch of from < next ? topic.read({ from, partition }) : []) {
+  for await (const batch of from < next ? topic.read({ from, partition, reuseMemory: true }) : []) {
     if (batch.baseOffset >= next) break
     if (batch.gap === 'trimmed') return batch.to
     // Skip other gaps. Any missing records are detected later, when the counts are compared.
