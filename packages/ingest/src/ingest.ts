@@ -26,10 +26,11 @@ import {
   invalid,
   topicOf,
 } from './options.js'
+import { BufferWatch } from './produce/buffer-watch.js'
 import type { FlushReply } from './produce/messages.js'
 import { ProducerPool, threadsFor } from './produce/producer-pool.js'
 import { nowMs } from './produce/record-sender.js'
-import type { IngestHooks } from './report/progress.js'
+import type { IngestHooks, IngestProgress } from './report/progress.js'
 import { buildSummary, type IngestSummary, type SummaryParts, statsSince } from './report/summary.js'
 import { Tally } from './report/tally.js'
 import type { Open } from './resume/as-before.js'
@@ -388,11 +389,22 @@ class IngestRun {
       isStrict: strict,
       isExport: this.#inputs.some(isExport),
       tally: this.#tally,
-      onTallied: () => this.#reportProgress(startMs),
+      onTallied: () => {
+        watch.noteProgress()
+        this.#reportProgress(startMs)
+      },
       onStricter: (fileIndex) => this.#resumption?.markStricter(fileIndex),
     })
     // Progress is timed from here, which excludes starting the threads.
     const startMs = nowMs()
+    const watch = new BufferWatch({
+      topic,
+      isSending: () => pool.isSending,
+      onStall: (full) => {
+        if (signal?.aborted) pool.giveUp()
+        else if (full) this.#reportProgress(startMs, full)
+      },
+    })
     try {
       const there = (await this.#resumption?.begin(pool.nexts, nextBefore)) ?? []
       this.#reportPlan(there)
@@ -403,7 +415,7 @@ class IngestRun {
       await pool.idle()
       const flushed = await pool.flush()
       const { readBytes } = this.#tally
-      // A strict run may stop in a file that has already been read to its end.
+      // A run may stop in a file that has already been read to its end.
       const isStored = (index: number): boolean => !pool.isStopped || index < readBytes.length - 1
       await this.#resumption?.end(
         this.#inputs.map((_, index) => ({
@@ -415,11 +427,12 @@ class IngestRun {
       await pool.end()
       return flushed
     } finally {
+      watch.stop()
       await pool.terminate()
     }
   }
 
-  #reportProgress(startMs: number): void {
+  #reportProgress(startMs: number, fullBuffer?: IngestProgress['fullBuffer']): void {
     this.#hooks.onProgress?.({
       phase: 'ingest',
       records: this.#tally.content.records,
@@ -427,6 +440,7 @@ class IngestRun {
       bytes: this.#tally.bytesRead,
       bytesTotal: this.#bytesTotal,
       seconds: (nowMs() - startMs) / 1000,
+      ...(fullBuffer && { fullBuffer }),
     })
   }
 

@@ -1,6 +1,7 @@
 // Shows the progress of a long subcommand on standard error.
 
 import { createRequire } from 'node:module'
+import { printable } from '@walrus-log/core'
 import type { IngestProgress } from '@walrus-log/ingest/internal/report/progress.js'
 import { BYTES_PER_MB, perSecond } from '@walrus-log/ingest/internal/report/summary.js'
 import type { SingleBar } from 'cli-progress'
@@ -132,9 +133,16 @@ function fractionOf({ bytes, bytesTotal }: IngestProgress): number | undefined {
   return bytesTotal ? Math.min(bytes / bytesTotal, 1) : undefined
 }
 
+function fullBufferText(slowestGroup: string | null): string {
+  return slowestGroup === null
+    ? 'the buffer is full, and has no group; waiting for a consumer'
+    : `the buffer is full; waiting for its slowest group, ${printable(slowestGroup)}`
+}
+
 /** For example `ingest: 61 %, 1,234,567 records, 512,000 records/s, 45.2 MB/s, 12 s left`. */
 export function progressText(progress: IngestProgress): string {
-  const { phase, records, bytes, bytesTotal, seconds } = progress
+  const { phase, records, bytes, bytesTotal, seconds, fullBuffer } = progress
+  if (fullBuffer) return `${phase}: ${fullBufferText(fullBuffer.slowestGroup)}`
   const fraction = fractionOf(progress)
   const bytesPerSecond = perSecond(bytes, seconds)
   const parts = [

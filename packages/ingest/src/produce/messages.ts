@@ -71,8 +71,10 @@ export interface ChunkReply {
   bytes: Uint8Array<ArrayBuffer> | undefined
   /** The number of newlines in the part that was read. */
   newlines: number
-  /** In a strict run, the number of bytes left unread, starting at the first reject. */
+  /** The number of bytes left unread, starting at a strict run's first reject, or at the first record that was not sent. */
   unreadBytes: number
+  /** Records were left out, because the run was interrupted while it waited for room. */
+  isStopped: boolean
   /** The checksum of the valid records, computed from the source. */
   content: ContentCheck
   /** The part of `content` that was already in the log. */
@@ -107,6 +109,7 @@ export function emptyChunkReply(): ChunkReply {
     bytes: undefined,
     newlines: 0,
     unreadBytes: 0,
+    isStopped: false,
     content: emptyContent(),
     there: emptyContent(),
     emptyLines: 0,

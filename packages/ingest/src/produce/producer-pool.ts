@@ -2,7 +2,7 @@ import type { Topic, WalrusHandle } from '@walrus-log/actors'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
 import { pushAll, usableCores } from '@walrus-log/core'
 import { addContent } from '../checksum.js'
-import type { SourceCut } from '../feed/chunk-cutter.js'
+import type { Chunk } from '../feed/chunk-cutter.js'
 import { CHUNK_BYTES, type FileCut, type Sink } from '../feed/sink.js'
 import type { ParserInput } from '../parse/parsed-record.js'
 import type { CutResult, Tally } from '../report/tally.js'
@@ -35,6 +35,8 @@ const BYTES_PER_THREAD = 16 * 1024 * 1024
 
 /** An input up to this size can be parsed and sent in less time than it takes to start a thread. */
 const INLINE_BYTES_MAX = 1024 * 1024
+
+const NOTHING_READ = { isStopped: true, newlines: 0, emptyLines: 0, rejectsCount: 0, rejects: [] }
 
 /** The number of threads to start. `bytes` is null if the input's size is unknown. Returns 0 for a small input. */
 export function threadsFor(bytes: number | null): number {
@@ -157,9 +159,19 @@ export class ProducerPool implements Sink {
     return (stream % this.#options.partitions) % (this.#options.threadsCount || 1)
   }
 
-  /** True once a strict run has found a reject, or a thread has failed. */
+  /** True once a strict run has found a reject, the run has given up waiting, or a thread has failed. */
   get isStopped(): boolean {
     return this.#isStopped || this.#failure !== undefined
+  }
+
+  get isSending(): boolean {
+    return this.#chunksInFlight > 0
+  }
+
+  /** Stops the run without waiting for room. The records that are not sent by then are left to a later run. */
+  giveUp(): void {
+    this.#isStopped = true
+    for (const thread of this.#threads) thread.interrupt()
   }
 
   /** Whether a thread is idle. */
@@ -210,7 +222,7 @@ export class ProducerPool implements Sink {
     await Promise.all(this.#threads.map((thread) => thread.terminate()))
   }
 
-  async #parse(sequence: number, flight: Flight, cut: Extract<SourceCut, { kind: 'chunk' }>): Promise<void> {
+  async #parse(sequence: number, flight: Flight, cut: Chunk): Promise<void> {
     const { keyField, isStrict, partitions } = this.#options
     const { strays, rowsStart, table, format, codec, fileIndex: file, number, reportedBytes } = flight.fileCut
     const { bytes, length, spans } = cut
@@ -265,6 +277,9 @@ export class ProducerPool implements Sink {
         pushAll(reply.rejects, rejects)
         if (this.#options.isStrict && rejectsCount > 0) this.#isStopped = true
       }
+      // The packs that were sent are spread over the chunk, so no part of it is complete.
+      if (sent.some(({ isStopped }) => isStopped))
+        Object.assign(reply, NOTHING_READ, { unreadBytes: (flight.fileCut.cut as Chunk).length })
       reply.rejects.sort((left, right) => left.line - right.line)
       this.#complete(sequence, flight, reply)
     } catch (error) {
@@ -288,7 +303,7 @@ export class ProducerPool implements Sink {
 
   #complete(sequence: number, flight: Flight, reply: ChunkReply): void {
     const { cut, file, fileIndex } = flight.fileCut
-    const { content, there, emptyLines, rejectsCount, rejects, unreadBytes } = reply
+    const { content, there, emptyLines, rejectsCount, rejects, unreadBytes, isStopped } = reply
     const sourceBytes = cut.sourceBytes - unreadBytes
     const isLastLine = cut.kind === 'chunk' && cut.endsWithinLine && unreadBytes === 0
     const lines = reply.newlines + (isLastLine ? 1 : 0)
@@ -302,6 +317,7 @@ export class ProducerPool implements Sink {
       emptyLines,
       rejectsCount,
       rejects,
+      isStopped,
     })
     this.#release(flight)
   }

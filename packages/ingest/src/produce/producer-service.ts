@@ -56,6 +56,10 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     }
   }
 
+  interrupt(): void {
+    this.#sender.interrupt()
+  }
+
   close(): Promise<void> {
     return this.#sender.close()
   }
@@ -70,12 +74,18 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     const rejects = new ChunkRejects(reportedBytes)
     const content = emptyContent()
     const there = emptyContent()
+    const { bytes, length } = input
+    let readBytes = length
     for (const { value, key, position } of parseChunk(input, rejects)) {
       assert(value !== null, 'the records of an export are sent in packs')
       const hash = recordHash(value, key)
       try {
         let sent = this.#sender.trySend(stream, file, value, key, hash)
         for (; sent === 'full'; sent = this.#sender.trySend(stream, file, value, key, hash)) await this.#sender.ready()
+        if (sent === 'stopped') {
+          readBytes = position
+          break
+        }
         addRecord(content, value.length + keyBytes(key), hash)
         if (sent === 'there') addRecord(there, value.length + keyBytes(key), hash)
       } catch (error) {
@@ -83,11 +93,12 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
         rejects.add(input.bytes, position, error.message)
       }
     }
-    const { bytes, length } = input
     const reply: ChunkReply = {
       ...emptyChunkReply(),
       bytes,
-      newlines: countNewlines(bytes, 0, length),
+      newlines: countNewlines(bytes, 0, readBytes),
+      unreadBytes: length - readBytes,
+      isStopped: readBytes < length,
       content,
       there,
       emptyLines: rejects.emptyLines,
@@ -148,6 +159,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
         let sent = this.#sender.trySend(stream, file, value, key, hash, kept)
         for (; sent === 'full'; sent = this.#sender.trySend(stream, file, value, key, hash, kept))
           await this.#sender.ready()
+        if (sent === 'stopped') return { ...emptyChunkReply(), content, there, isStopped: true }
         addRecord(content, value.length + keyBytes(key), hash)
         if (sent === 'there') addRecord(there, value.length + keyBytes(key), hash)
       } catch (error) {

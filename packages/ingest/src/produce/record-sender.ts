@@ -29,8 +29,8 @@ export interface PreservedFields {
   isTombstone: boolean
 }
 
-/** The outcome of `trySend`. `there` means that the record was already in the log. */
-export type SendOutcome = 'sent' | 'there' | 'full'
+/** The outcome of `trySend`. `there` means that the record was already in the log, and `stopped` that it will not be sent. */
+export type SendOutcome = 'sent' | 'there' | 'full' | 'stopped'
 
 /**
  * Sends records to this thread's streams, and keeps a checksum chain for each.
@@ -48,6 +48,9 @@ export class RecordSender {
   /** A producer whose records the log refused, and the error (if any) from the producer's next send. */
   #refused: { producer: Producer; error?: unknown } | undefined
   #firstSentMs: number | undefined
+  readonly #interruption = new AbortController()
+  /** `ready` has given up. No further record is sent, because it would take the place of the one that was left out. */
+  #isStopped = false
 
   /** Opens the streams, and resolves once their last sequences are known. */
   static async open(topic: Topic, places: readonly StreamPlace[]): Promise<RecordSender> {
@@ -92,6 +95,7 @@ export class RecordSender {
     hash: number,
     kept?: PreservedFields,
   ): SendOutcome {
+    if (this.#isStopped) return 'stopped'
     const stream = this.#streamOf(number)
     if (stream.file !== file) {
       stream.file = file
@@ -110,6 +114,11 @@ export class RecordSender {
     return 'sent'
   }
 
+  /** Makes `ready` give up instead of waiting for room. */
+  interrupt(): void {
+    this.#interruption.abort()
+  }
+
   async ready(): Promise<void> {
     if (this.#waiting) {
       const { partition } = this.#waiting
@@ -118,7 +127,13 @@ export class RecordSender {
       this.#waiting = undefined
       return
     }
-    if (this.#refused === undefined) return this.#full!.ready()
+    if (this.#refused === undefined) {
+      const { signal } = this.#interruption
+      return this.#full!.ready({ signal }).catch((error) => {
+        if (!signal.aborted || error !== signal.reason) throw error
+        this.#isStopped = true
+      })
+    }
     // This flush throws the error that caused the refusal.
     await this.#refused.producer.flush()
     throw this.#refused.error

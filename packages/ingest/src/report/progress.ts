@@ -18,6 +18,8 @@ export interface IngestProgress {
   bytesTotal: number | null
   /** Time since the phase began. */
   seconds: number
+  /** Set while the run waits for room in a topic with `bufferBytes`. `slowestGroup` is null if the topic has no group. */
+  fullBuffer?: { slowestGroup: string | null } | undefined
 }
 
 /** A file that a run will read. */
@@ -62,7 +64,7 @@ export interface IngestHooks {
   signal?: AbortSignal | undefined
   /** Called once, before anything is written. */
   onPlan?: ((plan: IngestPlan) => void) | undefined
-  /** Called often: at most once for each chunk. */
+  /** Called often: at most once for each chunk, and once a second while a buffer is full. */
   onProgress?: ((progress: IngestProgress) => void) | undefined
   /** Called for each of the first 20 rejected records, as they are found. */
   onReject?: ((reject: Reject) => void) | undefined

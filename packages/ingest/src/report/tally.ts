@@ -37,6 +37,8 @@ export interface CutResult {
   rejectsCount: number
   /** The rejected records, with line numbers counted from 0 at the start of the cut. */
   rejects: ChunkReject[]
+  /** The run stopped within the cut, so later cuts cannot advance its position. */
+  isStopped?: boolean
 }
 
 /** The totals of a run. Results must be added in source order, so that line numbers are correct. */
@@ -52,6 +54,7 @@ export class Tally {
   position: Position | null = null
   readonly #onReject: (reject: Reject) => void
   #fileIndex = -1
+  #isStopped = false
 
   /** `onReject` is called for each of the first `REJECTS_DESCRIBED_MAX` rejects. */
   constructor(onReject: (reject: Reject) => void) {
@@ -60,6 +63,10 @@ export class Tally {
 
   add(result: CutResult): void {
     const { file, fileIndex, lines, sourceBytes } = result
+    addContent(this.content, result.content)
+    addContent(this.there, result.there)
+    if (this.#isStopped) return
+    this.#isStopped = result.isStopped ?? false
     if (fileIndex !== this.#fileIndex || !this.position) {
       this.position = { file, line: 0, byte: 0 }
       this.#fileIndex = fileIndex
@@ -72,8 +79,6 @@ export class Tally {
     }
     this.rejectsCount += result.rejectsCount
     this.emptyLines += result.emptyLines
-    addContent(this.content, result.content)
-    addContent(this.there, result.there)
     this.bytesRead += sourceBytes
     this.position.line += lines
     this.position.byte += sourceBytes

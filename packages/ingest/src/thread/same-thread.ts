@@ -28,6 +28,10 @@ export class SameThread<Request, Reply> implements ServiceRunner<Request, Reply>
     }
   }
 
+  interrupt(): void {
+    this.#started.then(({ service }) => service.interrupt?.()).catch(() => {})
+  }
+
   async end(): Promise<void> {
     await this.#latest
     await this.terminate()

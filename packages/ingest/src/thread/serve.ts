@@ -24,6 +24,9 @@ export function serve<Request, Reply, Options>(start: StartService<Request, Repl
       transfer = answer.transfer ?? []
       return answer.reply
     },
+    async interrupt() {
+      service?.interrupt?.()
+    },
     async end() {
       // Ignore errors while closing. If the service failed earlier, that error has already been reported and takes precedence.
       await service?.close().catch(() => {})
@@ -34,6 +37,7 @@ export function serve<Request, Reply, Options>(start: StartService<Request, Repl
   let queue = Promise.resolve()
   port.on('message', (message: CallMessage) => {
     const call = internStrings(message)
+    if (call[2] === 'interrupt') return answerCall(methods, call, (answer) => port.postMessage(answer))
     queue = queue.then(
       () =>
         new Promise((resolve) => {

@@ -8,6 +8,8 @@ export interface Answer<Reply> {
 
 export interface Service<Request, Reply> {
   handle(request: Request): Promise<Answer<Reply>>
+  /** Asks the service to end its waits. It is called at once, even during a request. */
+  interrupt?(): void
   close(): Promise<void>
 }
 
@@ -22,10 +24,11 @@ export type StartService<Request, Reply, Options> = (
   options: Options,
 ) => Promise<StartedService<Request, Reply>>
 
-/** The calls that a service's thread handles, one at a time. */
+/** The calls that a service's thread handles, one at a time except for `interrupt`. */
 export interface ServiceCalls<Request, Reply> {
   start(): Reply
   handle(request: Request): Reply
+  interrupt(): void
   end(): void
 }
 
@@ -40,6 +43,7 @@ export interface ServiceRunner<Request, Reply> {
   readonly pendingCount: number
   started(): Promise<Reply>
   call(request: Request, transfer?: ArrayBuffer[]): Promise<Reply>
+  interrupt(): void
   /** Finishes the pending requests, then stops the service. */
   end(): Promise<void>
   terminate(): Promise<void>

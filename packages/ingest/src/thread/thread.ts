@@ -37,6 +37,10 @@ export class Thread<Request, Reply, Options> implements ServiceRunner<Request, R
     return this.#calls.ask(transfer, 'handle', request)
   }
 
+  interrupt(): void {
+    if (!this.#failure) this.#calls.ask([], 'interrupt').catch(() => {})
+  }
+
   async end(): Promise<void> {
     this.#isEnding = true
     this.#calls.ask([], 'end').catch(() => {})
