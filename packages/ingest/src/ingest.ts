@@ -1,9 +1,11 @@
 import { existsSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
 import type { Topic, Walrus } from '@walrus-log/actors'
+import { strongerOf } from '@walrus-log/actors/internal/log/common/durability.js'
 import {
   type Codec,
   type DirectoryLock,
+  type Durability,
   isWalrusError,
   lockTemporaryFile,
   maxOf,
@@ -252,7 +254,7 @@ async function nameOfTopic(
 async function openTarget(
   walrus: Walrus,
   name: string,
-  { partitions, durability, compression, cleanup }: FilledIngestOptions,
+  { partitions, compression, cleanup }: FilledIngestOptions,
   codec: Codec,
   inputs: readonly OpenInput[],
 ): Promise<Target> {
@@ -278,7 +280,6 @@ async function openTarget(
   const topic = await walrus.topic(name, {
     partitions: existing ? partitions : partitionsOfNew,
     codec: existing?.codec ?? codec,
-    durability,
     compression,
     // Compaction could remove records before they are verified, so `IngestRun.run` enables it afterwards.
     cleanup: cleanup === 'compact' ? undefined : cleanup,
@@ -330,7 +331,7 @@ class IngestRun {
       options: this.#options,
       files: this.#inputs.map(({ name }) => name),
       notes: notesOf(this.#inputs),
-      config: this.#target.topic.config,
+      config: { ...this.#target.topic.config, durability: this.#durability },
       appendedTo: this.#target.appendedTo,
       tally: this.#tally,
       stats,
@@ -340,6 +341,11 @@ class IngestRun {
       verifyResult,
       isInterrupted: signal?.aborted ?? false,
     })
+  }
+
+  /** The option is the default of a log that the run has opened. It never weakens a topic's own setting, and is not stored. */
+  get #durability(): Durability {
+    return strongerOf(this.#target.topic.config.durability, this.#options.durability ?? 'none')
   }
 
   #stats(): SummaryParts['stats'] {
@@ -354,14 +360,14 @@ class IngestRun {
 
   #reportPlan(there: readonly (readonly SequenceRanges[])[]): void {
     const { topic, appendedTo } = this.#target
-    const { name, partitions, durability } = topic.config
+    const { name, partitions } = topic.config
     const { dir, producers, resume } = this.#options
     const resumed = resume ? there.flat().reduce((sum, ranges) => sum + countOf(ranges), 0) : undefined
     this.#hooks.onPlan?.({
       topic: name,
       dir,
       partitions,
-      durability,
+      durability: this.#durability,
       producers: producers || 1,
       inputs: this.#inputs,
       appendedTo,
@@ -374,10 +380,14 @@ class IngestRun {
     const { signal } = this.#hooks
     const { topic, nextBefore } = this.#target
     const { partitions } = topic.config
+    // Only a whole topic can be synced at intervals, or wait for the store.
+    const isRaised = this.#durability !== topic.config.durability
+    const raised: 'os' | 'disk' | undefined = !isRaised ? undefined : this.#durability === 'os' ? 'os' : 'disk'
     const streams = Array.from({ length: this.#resumption?.streamsOf(partitions) ?? partitions }, (_, stream) => ({
       stream,
       partition: stream % partitions,
       producerId: this.#resumption && streamName(stream, partitions),
+      durability: raised,
     }))
     const pool = await ProducerPool.start({
       threadsCount: producers,
@@ -414,6 +424,7 @@ class IngestRun {
       const crcs = await feed(this.#inputs, pool, signal, strict ? [] : this.#resumption?.reportedBytes)
       await pool.idle()
       const flushed = await pool.flush()
+      if (isRaised && this.#durability === 'store') await this.#walrus.stored()
       const { readBytes } = this.#tally
       // A run may stop in a file that has already been read to its end.
       const isStored = (index: number): boolean => !pool.isStopped || index < readBytes.length - 1

@@ -70,7 +70,7 @@ export type IngestOptions = {
   records?: string | undefined
   /** Partitions of a new topic. Default: one per core, at least 2. */
   partitions?: number | undefined
-  /** When a record is acknowledged. Default: the topic's setting, or `'disk'` for a new topic. */
+  /** When this run's records are acknowledged, unless the topic's own setting is stronger. Default: that setting, or the log's default. */
   durability?: Durability | undefined
   /** Compression of sealed segments. Default: the topic's setting, or `'none'` for a new topic. */
   compression?: 'none' | 'lz4' | 'zstd' | undefined

@@ -21,6 +21,8 @@ export interface StreamPlace {
   partition: number
   /** Undefined if the stream cannot be resumed. */
   producerId: string | undefined
+  /** Set if the run asks for more than the topic gives. */
+  durability?: 'os' | 'disk' | undefined
 }
 
 /** The records of a file that a stream has already written, as half-open ranges of sequences. */

@@ -56,8 +56,10 @@ export class RecordSender {
   static async open(topic: Topic, places: readonly StreamPlace[]): Promise<RecordSender> {
     const sender = new RecordSender()
     const partitions = new Map(places.map(({ partition: number }) => [number, { number, latest: undefined }]))
-    const opening = places.map(async ({ stream, partition, producerId }) => {
-      const producer = topic.producer({ partition, producerId, trace: false })
+    const opening = places.map(async ({ stream, partition, producerId, durability }) => {
+      // An interrupted run leaves a refused record to the next run.
+      const producer = topic.producer({ partition, producerId, trace: false, onFull: 'drop' })
+      if (durability !== undefined) producer.raiseDurability(durability)
       await producer.ready()
       const isNamed = producerId !== undefined
       sender.#streams.set(stream, {
