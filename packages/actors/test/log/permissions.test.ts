@@ -36,6 +36,7 @@ test('calls that need another folder or the network are refused, and name the fl
       open: await refusal(Walrus.open('./other')),
       shared: await refusal(Walrus.open('./data', { namespace: 'shared', shared: true })),
       store: await refusal(Walrus.open('./data', { namespace: 'mirrored', store })),
+      kafka: await refusal(listenKafka(walrus, { port: 0 })),
       connect: await refusal(Cluster.connect(['127.0.0.1:1'])),
       join: await refusal(Cluster.join({ dataDir: './data' })),
     }))`,
@@ -45,7 +46,7 @@ test('calls that need another folder or the network are refused, and name the fl
     inside: 'allowed',
     backup: `--allow-fs-write="${folder}/copy/default/*"`,
     open: `--allow-fs-write="${folder}/other/default/*"`,
-    ...Object.fromEntries(['shared', 'store', 'connect', 'join'].map((call) => [call, '--allow-net'])),
+    ...Object.fromEntries(['shared', 'store', 'kafka', 'connect', 'join'].map((call) => [call, '--allow-net'])),
   })
   expect(names).toEqual(['data', 'main.mjs'])
 })
