@@ -2,7 +2,7 @@
 
 import { createSecretKey, type KeyObject, randomUUID } from 'node:crypto'
 import { isIP } from 'node:net'
-import { shown, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
+import { shown, TIMER_MS_MAX, timeMsOf, WalrusError } from '@walrus-log/core'
 import { type ProxyVariables, proxyOfThisThread } from './proxy.js'
 import { newRequestCounters, type RequestCounters } from './request-counts.js'
 
@@ -221,7 +221,8 @@ function checkCredentials(option: unknown, env: Environment): S3Credentials | un
 export function checkProvided(result: unknown): S3Credentials & { expiration: Date | undefined } {
   if (!isRecord(result)) throw invalid('it must return { accessKeyId, secretAccessKey, sessionToken, expiration }')
   const given = (name: string): Given => [result[name], `its ${name}`]
-  const expiration = result['expiration'] === undefined ? undefined : new Date(result['expiration'] as Date)
+  const until = timeMsOf(result['expiration']) ?? result['expiration']
+  const expiration = until === undefined ? undefined : new Date(until as number)
   if (Number.isNaN(expiration?.getTime())) throw invalid('its expiration must be a Date')
   return { ...checkKeys(given('accessKeyId'), given('secretAccessKey'), given('sessionToken')), expiration }
 }

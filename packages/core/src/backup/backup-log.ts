@@ -10,6 +10,7 @@ import { CURSOR_TOPIC } from '../log/topics/cursor-topic.js'
 import { requireKnownPartitions } from '../log/topics/known-partitions.js'
 import { STORE_NOTE } from '../log/topics/store-note.js'
 import { checkSettings, encodeSettings } from '../log/topics/topic-file.js'
+import { followsDefault } from '../log/topics/topic-rules.js'
 import { CONFIG_FILE, TopicStore } from '../log/topics/topic-store.js'
 import type { TopicView } from '../log/topics/view-topic.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -319,6 +320,8 @@ function withoutStore(bytes: Uint8Array): Uint8Array {
     localRetention: _local,
     ...config
   } = JSON.parse(new TextDecoder().decode(bytes))
+  // A backup is synced, so its recovery need not know the default of the log's run.
+  if (followsDefault(config)) return encodeSettings({ ...config, durability: 'disk', defaultDurability: 'disk' })
   return encodeSettings(config.durability === 'store' ? { ...config, durability: 'disk' } : config)
 }
 
