@@ -1,5 +1,5 @@
 import { invalidOption } from '@walrus-log/core'
-import { checkBoolean, checkCount, checkFunction, checkObject } from '../system/kernel/checks.js'
+import { checkBoolean, checkCount, checkFunction, checkNames } from '../system/kernel/checks.js'
 import { type ActorOptions, defineActor, isActorDefinition } from '../system/kernel/define-actor.js'
 import type { ActorDefinition } from '../system/kernel/definition.js'
 import { setUpJournaled } from './incarnation.js'
@@ -41,9 +41,24 @@ export function journaledOptionsOf(definition: unknown): AnyOptions | undefined 
   return isActorDefinition(definition) ? (definition as { journaled?: AnyOptions }).journaled : undefined
 }
 
+const OPTIONS: readonly (keyof AnyOptions | 'children')[] = [
+  'initial',
+  'apply',
+  'commands',
+  'journal',
+  'snapshotEvery',
+  'snapshot',
+  'restore',
+  'keepEvents',
+  'version',
+  'migrate',
+  'reentrant',
+  'children',
+]
+
 function check(options: unknown): void {
   const what = 'defineJournaledActor'
-  checkObject(what, 'options', options)
+  checkNames(what, options, OPTIONS)
   const given = options as Record<string, unknown>
   for (const name of ['apply', 'commands']) checkFunction(what, name, given[name])
   for (const name of ['journal', 'snapshot', 'restore']) {

@@ -6,7 +6,7 @@ import type { Migrations } from './versions.js'
 
 /** The journal API that a journaled actor's commands use. Its functions can be called without `this`. */
 export interface Journal<State, Event> {
-  /** The state after all events persisted so far, durable or not. Do not modify it. */
+  /** The state after all events persisted so far, durable or not. Once an append has failed, only after the durable ones. Do not modify it. */
   state(): State
   /**
    * Applies and appends an event, or an array of events atomically. Once they and all earlier events are durable, calls `then` with the
