@@ -1,9 +1,8 @@
 // Starts this node's Raft peer, an actor on another thread, and tracks whether it can write the metadata.
 
-import path from 'node:path'
 import type { ActorRef } from '@walrus-log/actors'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
-import { DiskReserve, type FileSystem, RESERVE_FILE, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { Metadata } from '../../controller/metadata.js'
 import type { RaftPeer, RaftUser } from '../../controller/raft.actor.js'
 import type { Actors, Machine } from '../../machine.js'
@@ -16,8 +15,6 @@ import type { NodeMembership } from './membership.js'
 export const PEER_NAME = 'raft'
 /** The mailbox size. It has room for several chunks of large partitions, and a snapshot of the metadata. */
 export const MAILBOX_BYTES = 64 * 1024 * 1024
-/** Enough for the small files that a node replaces when it starts. */
-const START_BYTES = 128 * 1024
 
 /** The peer replays its log into the parts as it starts, so they must exist first. Until it has started, messages throw `ASK_TIMEOUT`. */
 export class LocalPeer {
@@ -89,12 +86,6 @@ export class LocalPeer {
       ? failure.message
       : undefined
   }
-}
-
-/** Frees a part of the peer's reserve, if it has one, so that the node starts on a full disk. The peer takes back what is left. */
-export function makeRoomToStart(fs: FileSystem, directory: string): void {
-  const reserve = new DiskReserve(fs, path.join(directory, 'raft', RESERVE_FILE))
-  reserve.release(START_BYTES)
 }
 
 export const starting = (node: number): WalrusError => new WalrusError('ASK_TIMEOUT', `node ${node} is starting; retry`)
