@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import vm from 'node:vm'
 import { NESTING_MAX, Region } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
-import { CODECS, encodeHeaders } from '#actors/log/values/codec.js'
+import { CODECS, CopiedHeaders, encodeHeaders } from '#actors/log/values/codec.js'
 import { parseJson } from '#actors/log/values/json.js'
 import { isJsonTooDeep } from '#actors/log/values/nesting.js'
 import { withStoredMaps } from '#actors/log/values/stored-map.js'
@@ -135,9 +135,10 @@ describe('nesting', () => {
     expect(() => CODECS[codec].encode({ order })).toThrow(refusal('value.order.lines[0].order', 'contains itself'))
   })
 
-  test('has that limit in headers, except in those that a dead letter repeats', () => {
+  test('has that limit in headers, except in those that were stored before', () => {
     const deep = JSON.parse(brackets(NESTING_MAX))
     expect(() => encodeHeaders({ deep })).toThrow(refusal('headers', '500 levels'))
+    expect(encodeHeaders(CopiedHeaders.of({ deep }))!.length).toBeGreaterThan(NESTING_MAX)
     for (const name of ['walrus-dead-letter', 'walrus-redriven'])
       expect(encodeHeaders({ deep, [name]: {} })!.length).toBeGreaterThan(NESTING_MAX)
   })

@@ -236,10 +236,30 @@ export class EncodedHeaders {
   }
 }
 
+/** Headers that were read from a log, and are appended to another. They are packed as they are, and never refused. */
+export class CopiedHeaders {
+  readonly #source: object
+
+  private constructor(source: object) {
+    this.#source = source
+  }
+
+  /** Returns a producer's `headers` option. A `Map` becomes a msgpack map. */
+  static of(source: object): Record<string, unknown> {
+    return new CopiedHeaders(source) as object as Record<string, unknown>
+  }
+
+  /** Returns undefined for any other object. */
+  static bytesOf(headers: object): Uint8Array | undefined {
+    return #source in headers ? pack(headers.#source, 'headers') : undefined
+  }
+}
+
 /** Encodes a record's headers as a msgpack map. The result is a view of the packer's buffer. */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (headers === undefined || headers === null) return undefined
-  const encoded = typeof headers === 'object' ? EncodedHeaders.bytesOf(headers) : undefined
+  const encoded =
+    typeof headers === 'object' ? (EncodedHeaders.bytesOf(headers) ?? CopiedHeaders.bytesOf(headers)) : undefined
   if (encoded !== undefined) return encoded
   const bytes = typeof headers === 'object' ? packValue(headers, formOfHeaders(headers), 'headers') : undefined
   // An object that is packed as anything but a map (a date, a set, an array) could not be read back as headers.
