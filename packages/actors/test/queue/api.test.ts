@@ -57,7 +57,7 @@ describe('a bad argument is refused before anything is written', () => {
         [{ timeZone: 'UTC' }, 'timeZone'],
       ] as const)
         await expectRefusal(queue.add(1, options), 'INVALID_ARGUMENT', { field })
-      for (const input of [undefined, 1n]) {
+      for (const input of [undefined, Number.NaN]) {
         await expectRefusal(queue.add(input), 'INVALID_ARGUMENT')
         await expectRefusal(queue.addAll([{ input: 1 }, { input }]), 'INVALID_ARGUMENT')
       }

@@ -24,9 +24,11 @@ test('a handler that throws what postpone returns is postponed, and one that thr
 test('the error of a result that cannot be encoded says that the work was done', () =>
   withTestKit(async ({ walrus, until }) => {
     const queue = await walrus.queue('jobs')
-    queue.work(() => ({ rows: 1n }))
+    queue.work(() => ({ rows: new Map() }))
     const { id } = await queue.add(null)
-    await expect(until(queue.result(id))).rejects.toThrow(/the handler has finished, but its result .*'json'.*BigInt/s)
+    await expect(until(queue.result(id))).rejects.toThrow(
+      /the handler has finished, but its result .*'json'.*value\.rows/s,
+    )
   }))
 
 test('a refusal names what to pass instead', () =>

@@ -73,7 +73,7 @@ export default async function handle({ kind, directory, value }, context) {
       await save(1)
       return 'fine'
     },
-    unfit: () => 1n,
+    unfit: () => new Map(),
     exit: () => process.exit(3),
     uncaught() {
       setTimeout(() => {
