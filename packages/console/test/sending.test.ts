@@ -94,6 +94,7 @@ describe('send', () => {
 
   test.each<[Codec, object, string]>([
     ['json', { value: text('{a:1}') }, 'not JSON'],
+    ['json', { value: text('['.repeat(501) + ']'.repeat(501)) }, '500 levels'],
     ['json', { value: NONE }, 'without a value'],
     ['utf8', { value: hex('ff') }, 'not UTF-8'],
     ['utf8', { value: text('\ud800') }, 'lone surrogate'],

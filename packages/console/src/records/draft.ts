@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { isDeepStrictEqual, types } from 'node:util'
 import type { Codec, LogRecord } from '@walrus-log/actors'
-import { isPlainObject, shown, WalrusError } from '@walrus-log/core'
+import { isPlainObject, NESTING_MAX, shown, WalrusError } from '@walrus-log/core'
 import { attempt, DETAIL_LENGTH, hexOf, showBytes } from './shown.js'
 
 /** `'text'` is JSON in a topic with the codec `'json'` or `'msgpack'`. `'none'` is a record without a value. */
@@ -62,8 +62,14 @@ export function readDraft({ format, text }: Draft, codec: Codec): ParsedDraft {
   }
   const bytes = readBytes(format, text, 'value')
   if (codec !== 'bytes' && !isUtf8(bytes)) throw invalid('value', `is not UTF-8, which the codec ${codec} requires`)
-  if (codec === 'json') readJson(bytes.toString(), 'value')
+  if (codec === 'json' && isDeeperThan(readJson(bytes.toString(), 'value'), NESTING_MAX))
+    throw invalid('value', `is nested more than ${NESTING_MAX} levels deep`)
   return { bytes }
+}
+
+function isDeeperThan(json: unknown, levels: number): boolean {
+  if (typeof json !== 'object' || json === null) return false
+  return levels === 0 || Object.values(json).some((member) => isDeeperThan(member, levels - 1))
 }
 
 export function readBytes(format: 'text' | 'hex', text: string, field: string): Buffer {
