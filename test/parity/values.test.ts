@@ -1,5 +1,11 @@
 import { expect, test } from 'vitest'
-import { defineActor, defineJournaledActor, type JournaledOptions, type ReceivedRecord } from 'walrus-log'
+import {
+  defineActor,
+  defineJournaledActor,
+  type JournaledOptions,
+  type LogRecord,
+  type ReceivedRecord,
+} from 'walrus-log'
 import { numbers, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { commonPlaces, compare } from './places.js'
 
@@ -116,4 +122,37 @@ test('a value beyond the limit on nesting is refused, and subscriptions deliver 
   })
   const shapes = [500, 20_000, stored[2], stored[3]].map((shape, n) => [shape, n])
   expect(seen).toEqual({ 'too deep': 'rejects INVALID_ARGUMENT value', actor: shapes, entities: shapes })
+})
+
+test('a handler that changes its bytes and fails leaves the stored bytes to the retry and the dead letter', async () => {
+  const seen = await compare(places(), async ({ walrus }, see) => {
+    const inputs = await walrus.topic<Uint8Array>('changed')
+    await inputs.append(Buffer.from('tea'), { key: 'key' })
+    const calls: string[] = []
+    const change = (...parts: Uint8Array[]): never => {
+      calls.push(parts.map(textOf).join())
+      for (const part of parts) part.fill(0x78)
+      throw new Error('changed')
+    }
+    const handle = ({ key, value }: LogRecord<Uint8Array>): never => change(key!, value)
+    const consumerOf = (group: string) => inputs.consumer(group, { follow: false })
+    const retries = { retryMs: [0], deadLetters: 'changed.dead' }
+    await consumerOf('each').each(handle, retries)
+    await consumerOf('transform').transform(handle, retries)
+    await consumerOf('batch').eachBatch(
+      ([record], { attempt }) =>
+        attempt === 1 ? handle(record) : void calls.push(`${textOf(record.key)},${textOf(record.value)}`),
+      { retryMs: [0] },
+    )
+    await see('records', () => calls.splice(0))
+    const queue = await walrus.queue<Uint8Array, Uint8Array>('changed-jobs', { codec: 'bytes' })
+    await using _worker = queue.work((input) => change(input), retries)
+    await queue.result((await queue.add(Buffer.from('tea'), { id: 'key' })).id).catch(() => {})
+    await see('jobs', () => calls)
+    const letters: string[] = []
+    for await (const batch of (await walrus.topic('changed.dead')).read())
+      for (const { keyText, bytes } of batch) letters.push(`${keyText},${textOf(bytes)}`)
+    await see('letters', () => letters)
+  })
+  expect(seen).toEqual({ records: Array(6).fill('key,tea'), jobs: ['tea', 'tea'], letters: Array(3).fill('key,tea') })
 })
