@@ -35,7 +35,7 @@ export type TopicOptions = {
   durability?: Durability | undefined
   /**
    * A segment is rolled at this size, in bytes. Default: 512 MiB, or 128 MiB with a store. The default shrinks to a quarter of
-   * `retention.bytes` or of a partition's share of `bufferBytes`, and to 1/32 of the disk, but not below 1 MiB.
+   * `retention.bytes` or of a partition's share of `bufferBytes`, and to 1/32 of the disk, but not below 1 MiB, or 64 KiB for a share.
    */
   segmentBytes?: number | undefined
   /** A segment is rolled after this number of records. Default: 1,000,000. */
