@@ -1,5 +1,6 @@
 import path from 'node:path'
 import type { LogRecord, Topic, Walrus } from '@walrus-log/actors'
+import { CopiedHeaders } from '@walrus-log/actors/internal/log/record-parts.js'
 import {
   describeOwner,
   type FileSystem,
@@ -138,7 +139,7 @@ async function copy(
   for await (const batch of source.read({ partition, from })) {
     if (signal.aborted) break
     for (const { key, headers, timestamp, bytes } of batch) {
-      const options = { key, headers, timestamp }
+      const options = { key, headers: headers && CopiedHeaders.of(headers), timestamp }
       while (!(bytes === null ? producer.send(null, options) : producer.sendEncoded(bytes, options))) {
         // A record that fails also frees up space, so `ready` is not enough. Flush to detect a failure before any later record is sent.
         await producer.flush()
