@@ -114,14 +114,16 @@ describe('a producer', () => {
     expect(trace.getSpanContext(extracted)?.spanId).toBe(single.spanContext().spanId)
   })
 
-  test('keeps a traceparent that the application has set, and options inherited from a prototype', async () => {
+  test('keeps a traceparent that the application has set, and the other options', async () => {
     const topic = await newTopic()
     const sdk = new Sdk()
     await topic.producer().append(0, { key: 'key', timestamp: 1234 })
     const [first] = await recordsOf(topic)
     const id = await sdk.request('request', async () => {
       await topic.producer().append(1, { headers: { traceparent: TRACEPARENT } })
-      await topic.producer().append(2, Object.create({ key: first.key, timestamp: first.timestamp }))
+      const options = { key: first.key, timestamp: first.timestamp }
+      await expect(topic.append(2, Object.create(options))).rejects.toMatchObject({ field: 'options' })
+      await topic.producer().append(2, options)
     })
     const [, own, copy] = await recordsOf(topic)
     expect(own.headers).toEqual({ traceparent: TRACEPARENT })

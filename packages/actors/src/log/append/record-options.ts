@@ -61,6 +61,7 @@ export function encodeRecordOptions(
       if (!isUsual) break
     }
     ;({ key, headers, timestamp, durability, sequence } = options)
+    isUsual &&= Object.getPrototypeOf(options) === Object.prototype
   } catch (cause) {
     throw noOptions(options, cause)
   }
