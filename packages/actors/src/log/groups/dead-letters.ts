@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { type Codec, ERROR_LENGTH_MAX, internStrings, isError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../append/own-producer.js'
+import { requireNotOwned } from '../append/owned-topics.js'
 import { Producer } from '../append/producer.js'
 import type { RecordOptions } from '../append/producer-options.js'
 import type { LogClient } from '../client/log-client.js'
@@ -57,6 +58,8 @@ export function encodedProducer(
   producerId?: string,
   mayOverdraw = false,
 ): OwnProducer<Uint8Array> {
+  // Entities append through this function, and skip redriven records. A journal refuses to recover from any foreign record.
+  if (place.config.owner === 'journal') requireNotOwned(place.config)
   const config = { ...internStrings(place.config), codec: 'bytes' as const }
   const producer = new Producer<Uint8Array>(
     client,
@@ -98,9 +101,11 @@ export class DeadLetters {
   /** Creates the topic if it does not exist. Throws `TOPIC_MISMATCH` if it has a different codec. On a full disk, the first letter creates it. */
   static async open(client: LogClient, name: string, codec: Codec): Promise<DeadLetters> {
     client.requireWritable('writing dead letters')
-    const letters = new DeadLetters(client, async () =>
-      encodedProducer(client, await client.control.openTopic(name, { codec })),
-    )
+    const letters = new DeadLetters(client, async () => {
+      const place = await client.control.openTopic(name, { codec })
+      requireNotOwned(place.config)
+      return encodedProducer(client, place)
+    })
     await letters.#opened().catch((error) => {
       if (systemErrorCode(error) !== 'DISK_FULL') throw error
     })
