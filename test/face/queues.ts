@@ -297,6 +297,28 @@ export function queueTests(host: Host | 'test kit'): void {
     expect(jobs.starts()).toHaveLength(2)
   })
 
+  check("a retry discards its job's dead letter, and no other", async (scene) => {
+    const { clients, name, jobs, queue, work, wait, until, untilDone } = scene
+    work(2, { deadLetters: `${name}.dead` })
+    for (const id of ['a', 'b', 'c', 'd']) await queue.add({ failsUntil: 'mended' }, { id })
+    await queue.add({ failsUntil: 'never' }, { id: 'hopeless' })
+    const untilFailed = (count: number) => until(async () => (await queue.counts()).failed === count)
+    await untilFailed(5)
+    const dead = await clients[0].topic(`${name}.dead`, { create: false })
+    const pending = async () =>
+      (await dead.deadLetters()).letters.map(({ record }) => `${record.keyText}@${record.offset}`)
+    const [, , ...others] = await pending()
+    jobs.open('mended')
+    expect(await wait(Promise.all([queue.retry('a'), queue.retry('b')]))).toEqual([true, true])
+    expect(await pending()).toEqual(others)
+    expect(await wait(queue.retryAll())).toBe(3)
+    await untilDone(4)
+    await untilFailed(1)
+    const left = await pending()
+    expect(left).toEqual([expect.stringMatching(/^hopeless@/)])
+    expect(others).not.toContain(left[0])
+  })
+
   // A thread of the test kit cannot exit.
   if (host !== 'test kit')
     check("a module's job resumes after a handover, and after the end of its thread", async (scene) => {

@@ -87,7 +87,6 @@ test('a queue is described with its counts, limits, workers and oldest running j
   expect(described.limits).toEqual({
     concurrencyPerTenant: 2,
     keepMs: DAY_MS,
-    keepFailedMs: 7 * DAY_MS,
     keepMax: 100_000,
   })
   await expect

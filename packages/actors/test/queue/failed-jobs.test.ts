@@ -64,17 +64,14 @@ test('a subclass of NonRetryableError gives up too, and its job gets a dead lett
     expect((await kit.walrus.topic('letters')).offsets().reduce((sum, { next }) => sum + next, 0)).toBe(1)
   }))
 
-test('a worker warns once of its hooks, and the queue once of a failed job that it drops early', () =>
+test('a worker warns once of its hooks', () =>
   withTestKit(async (kit) => {
     const warnings = noteWarnings()
-    const queue = await kit.walrus.queue('jobs', { keepMax: 1 })
+    const queue = await kit.walrus.queue('jobs')
     queue.work(fail, { onFailed: () => never })
     for (const id of ['a', 'b', 'c']) await queue.add(1, { id })
     await kit.advance(60_000)
-    expect(warnings).toEqual([
-      expect.stringMatching(/dropped a failed job early, because keepMax is 1; .* set keepFailedMax/),
-      expect.stringMatching(/^onFailed has not ended within 30 s for job "a" of queue jobs/),
-    ])
+    expect(warnings).toEqual([expect.stringMatching(/^onFailed has not ended within 30 s for job "a" of queue jobs/)])
   }))
 
 test('a hook hears of a timeout, and may retry or remove its own job', async () => {
