@@ -124,6 +124,20 @@ export function bufferTests(host: Host | 'test kit'): void {
     },
   )
 
+  check('once records were freed, a new group must say where it starts', async ({ open, until, wait }) => {
+    const topic = await open()
+    await topic.appendBatch([item(0), item(1)])
+    expect(await wait(consume(topic, 'early', 2))).toEqual([0, 1])
+    await until(async () => (await topic.stats()).partitions[0].first > 0)
+    await topic.append(item(2))
+    const refusal = { code: 'OFFSET_OUT_OF_RANGE', message: expect.stringMatching(/"late" is new.*from: 'start'/) }
+    await expect(wait(topic.consumer('late').each(() => {}))).rejects.toMatchObject(refusal)
+    await expect(wait(topic.createGroup('late'))).rejects.toMatchObject(refusal)
+    expect(await topic.groups()).toMatchObject([{ group: 'early' }])
+    await wait(topic.createGroup('late', { from: 'start' }))
+    for (const group of ['early', 'late']) expect(await wait(consume(topic, group, 1))).toEqual([2])
+  })
+
   check('without a group it frees nothing, and says so', async ({ open, peer, pass }) => {
     const topic = await open()
     const count = await fill(topic)

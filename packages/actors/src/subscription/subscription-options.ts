@@ -47,7 +47,7 @@ const subscribeOptions = z.later(() =>
     recordsMax: z._default(z.whole(1), RECORDS_MAX),
     inFlightMax: z.optional(z.whole(1)),
     checkpoint: z.optional(z.strictObject({ every: z.whole(1) })),
-    from: z._default(position(), 'start'),
+    from: z.optional(position()),
     name: z.optional(memberName()),
     signal: z.optional(abortSignal()),
   }),

@@ -2,7 +2,7 @@ import { WalrusError } from '../errors.js'
 import { inOrder } from '../in-order.js'
 import { BLOCKED_MS_MIN } from '../limits.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
-import { isDate } from '../realms.js'
+import { type Time, timeMsOf } from '../realms.js'
 import {
   type CursorEntry,
   type CursorKey,
@@ -42,7 +42,7 @@ const isUnresponsive = ({ blockedMs = 0, isCutOff = false }: Blockage = {}): boo
 
 /** A member's starting position, for partitions in which its group has no cursor. */
 export interface GroupStart {
-  from: 'start' | 'end' | number | Date
+  from: 'start' | 'end' | number | Time
   /** For `from: 'end'`: the end offset of each partition when the consumer was created. */
   ends?: readonly number[] | undefined
   identity?: MemberIdentity | undefined
@@ -411,6 +411,8 @@ export class ConsumerGroup<Member extends GroupStart> {
     const { log, key, endsOf, onMoved, dateMs } = this.#options
     await log.catchUp()
     const hasBegun = this.#hasBegun
+    // A buffer may have been trimmed since the join.
+    if (!hasBegun) for (const { from } of members.values()) await this.#requireStart(from)
     const tallies: NewEntry[] = []
     const cursors = grants.map(async ({ member, partition, generation }) => {
       const known = this.#cursorOf(partition)
@@ -440,7 +442,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     // `from` does not apply to partitions that were added later. Those are read from their first record.
     const isAdded = hasBegun || (from === 'end' && ends !== undefined && partition >= ends.length)
     if (isAdded) return (await this.#options.endsOf(partition)).first
-    if (isDate(from)) return this.#options.offsetOfTime!(partition, from.getTime())
+    if (typeof from === 'object') return this.#options.offsetOfTime!(partition, timeMsOf(from)!)
     const { first, next } = await this.#options.endsOf(partition)
     if (from === 'start') return first
     // The offset may exist only in another partition, so clamp it to the end of this one.
@@ -453,6 +455,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     const ends = await Promise.all(this.#partitions.map(this.#options.endsOf))
     const nexts = ends.map(({ next }) => next)
     for (const [partition, { first, next }] of ends.entries()) {
+      if (from === 0 && first > 0) throw missedRecordsError(this.#options.key, partition, { first, next })
       if (this.#cursorOf(partition) === undefined)
         requireOffset(offsetInAll(from, next, nexts), this.#options.key.topic, partition, first, next)
     }
@@ -489,6 +492,15 @@ export class ConsumerGroup<Member extends GroupStart> {
       }),
     )
   }
+}
+
+/** A buffer's consumers start at offset 0 by default. */
+function missedRecordsError(key: Omit<CursorKey, 'partition'>, partition: number, ends: OffsetBounds): WalrusError {
+  return new WalrusError(
+    'OFFSET_OUT_OF_RANGE',
+    `group ${JSON.stringify(key.group)} is new, and partition ${partition} of ${key.topic} has already removed its records before offset ${ends.first}; pass from: 'start' to begin with those that are left, or from: 'end'. To miss no record of a buffer, call createGroup for each group before any consumer starts`,
+    { ...ends, offset: 0 },
+  )
 }
 
 export function consumerFencedError(group: string): WalrusError {

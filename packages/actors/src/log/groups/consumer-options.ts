@@ -10,7 +10,10 @@ export type ConsumerOptions = {
    * A read-only log allows only `'manual'`, which is its default.
    */
   checkpoint?: 'each' | 'manual' | CheckpointEvery | undefined
-  /** Where the group starts in partitions in which it has no cursor. Default: `'start'`. */
+  /**
+   * Where the group starts in partitions in which it has no cursor. Default: `'start'`. Once a buffer has freed records, a new group needs this
+   * option, and its calls otherwise reject with `OFFSET_OUT_OF_RANGE`.
+   */
   from?: ConsumeFrom | undefined
   /**
    * The consumer ends before this offset, or before the first record at or after this time, in each partition. The group's cursors stay
