@@ -1,6 +1,6 @@
 // What only a plain log shows. test/face/buffers.ts has the rules that all kinds of log share.
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { expect, test } from 'vitest'
 import type { ActorDefinition, Topic } from '#actors/index.js'
@@ -168,4 +168,26 @@ test('an actor that waits for room does not hold up the close of its log', async
   await expect.poll(notes).toEqual(['false'])
   await walrus.close()
   expect(notes()).toEqual(['false', 'CLOSED'])
+})
+
+test("a buffer's files take at most three times its size, plus 512 KiB for each partition", async () => {
+  const directory = temporaryDirectory()
+  const [bufferBytes, partitions] = [256 * KIB, 4]
+  const topic = await (await openLog(directory)).topic('rows', { bufferBytes, partitions })
+  await topic.createGroup('sink')
+  const folder = path.join(directory, 'default', 'rows')
+  const sizeOf = (name: string): number => statSync(path.join(folder, name), { throwIfNoEntry: false })?.size ?? 0
+  const count = 6000
+  const done = Promise.all([consume(topic, count), sendAll(topic.producer(), Array(count).fill(VALUE))])
+  let bytesMax = 0
+  const timer = setInterval(() => {
+    const names = readdirSync(folder, { recursive: true }) as string[]
+    bytesMax = Math.max(
+      bytesMax,
+      names.reduce((sum, name) => sum + sizeOf(name), 0),
+    )
+  }, 5)
+  await done.finally(() => clearInterval(timer))
+  expect(bytesMax).toBeGreaterThan(0)
+  expect(bytesMax).toBeLessThan(3 * bufferBytes + partitions * 512 * KIB)
 })

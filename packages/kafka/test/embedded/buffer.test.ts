@@ -1,3 +1,4 @@
+import type { TopicOptions } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
 import { openInlineLog } from '../../../actors/test/log/fixture.js'
 import { encodeBatch } from '../support/batches.js'
@@ -6,9 +7,9 @@ import { listening, PartitionClient } from './fixture.js'
 
 const FULL = 'NOT_ENOUGH_REPLICAS'
 
-async function serve() {
+async function serve(options: TopicOptions = { bufferBytes: 1 }) {
   const walrus = await openInlineLog()
-  const topic = await walrus.topic('rows', { bufferBytes: 1 })
+  const topic = await walrus.topic('rows', options)
   const rows = new PartitionClient(await listening(walrus), 'rows')
   const commit = (committedOffset: number) =>
     rows.client.send(
@@ -46,4 +47,37 @@ test("a transaction's Produce is refused too, but what was accepted is appended"
     [0, 'b'],
     [1, 'a'],
   ])
+})
+
+const redrivenFor = (group: string) => ({ headers: { 'walrus-redriven': { topic: 'rows', group } } })
+
+test("redriven copies after a Kafka group's cursor are freed, and the group misses nothing", async () => {
+  const { topic, rows, commit } = await serve({ codec: 'utf8', bufferBytes: 8192, segmentBytes: 4096 })
+  await topic.append('first')
+  await commit(1)
+  const producer = topic.producer()
+  const count = 40
+  for (let sent = 0; sent < count; sent++) {
+    while (!producer.send('x'.repeat(1000), redrivenFor('billing'))) await producer.ready()
+    await producer.flush()
+  }
+  await producer.ready()
+  await producer.append('last')
+  await expect.poll(() => topic.offsets()[0].first).toBe(count + 1)
+  expect(await rows.fetchAll(1)).toEqual([[count + 1, 'last']])
+  expect(await topic.describeGroup('sink')).toMatchObject({ lag: 1 })
+  await commit(count + 2)
+  expect((await topic.stats()).groups[0]).not.toHaveProperty('dropped')
+})
+
+test.for([
+  ['a record that it has yet to read', {}],
+  ["a copy for it, which Walrus's consumers may take over", redrivenFor('sink')],
+] as const)('a Kafka group holds %s', async ([, options]) => {
+  const { topic, commit } = await serve({ codec: 'utf8', bufferBytes: 1 })
+  await commit(0)
+  await topic.append('hidden', redrivenFor('billing'))
+  await topic.append('held', options)
+  await expect(topic.append('refused')).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+  expect(topic.offsets()).toMatchObject([{ first: 1, next: 2 }])
 })

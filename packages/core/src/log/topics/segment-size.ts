@@ -9,6 +9,8 @@ const SEGMENTS_PER_RETENTION = 4
 const SEGMENTS_PER_DISK = 32
 /** Each segment costs two files and several syncs. */
 const SHRUNK_BYTES_MIN = 1024 * 1024
+/** A buffer's files must stay close to its share, which may be small. This holds a producer's usual batch. */
+const BUFFER_SEGMENT_BYTES_MIN = 64 * 1024
 
 /**
  * The size at which a topic's segments are rolled. The stored settings do not say whether `segmentBytes` was chosen, so it counts as
@@ -20,9 +22,11 @@ export function effectiveSegmentBytes(
   bytesDefault: number = SEGMENT_BYTES_DEFAULT,
 ): number {
   if (segmentBytes !== SEGMENT_BYTES_DEFAULT && segmentBytes !== bytesDefault) return segmentBytes
-  const keptBytes = bufferBytes ? bufferBytes / partitions : (retention?.bytes ?? Infinity)
-  const bytes = Math.min(keptBytes / SEGMENTS_PER_RETENTION, diskBytes / SEGMENTS_PER_DISK)
-  return Math.min(segmentBytes, Math.max(8 * Math.floor(bytes / 8), SHRUNK_BYTES_MIN))
+  const forKept = bufferBytes
+    ? Math.max(bufferBytes / partitions / SEGMENTS_PER_RETENTION, BUFFER_SEGMENT_BYTES_MIN)
+    : Math.max((retention?.bytes ?? Infinity) / SEGMENTS_PER_RETENTION, SHRUNK_BYTES_MIN)
+  const bytes = Math.min(forKept, Math.max(diskBytes / SEGMENTS_PER_DISK, SHRUNK_BYTES_MIN))
+  return Math.min(segmentBytes, 8 * Math.floor(bytes / 8))
 }
 
 /** How much of a partition's newest segments may stay after they are trimmed. Logs that trim themselves keep them, and pay for no removal. */
