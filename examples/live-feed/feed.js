@@ -29,7 +29,7 @@ export async function sendFeed(topic, request, response) {
   let id = ''
   try {
     for await (const batch of topic.read({ from: 'end', positions, follow: true, signal })) {
-      const values = [...batch].filter(({ isRedriven }) => !isRedriven).map(({ value }) => value)
+      const values = Array.from(batch, ({ value }) => value)
       if (values.length === 0 && id === batch.positions.join()) continue
       id = batch.positions.join()
       const event = `id: ${id}\ndata: ${JSON.stringify(values)}\n\n`

@@ -40,10 +40,7 @@ export async function catchUp(db, orders) {
       for await (const batch of orders.read({ positions })) {
         // The rows and the position change together, so a kill neither skips nor repeats a record.
         inTransaction(db, () => {
-          for (const { partition, offset, value, isRedriven } of batch) {
-            // A redriven dead letter is a copy of an order that is already in the table.
-            if (!isRedriven) insert.run(partition, offset, value.id, value.amount)
-          }
+          for (const { partition, offset, value } of batch) insert.run(partition, offset, value.id, value.amount)
           move.run(batch.partition, batch.position)
         })
       }

@@ -34,7 +34,8 @@ export async function exportJobs(
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
   const { name, codec } = queue.topic.config
-  const selection = options.redriven ? SELECTIONS.find((option) => options[option] !== undefined) : 'no-redriven'
+  const selection =
+    options.redriven !== false ? SELECTIONS.find((option) => options[option] !== undefined) : 'no-redriven'
   if (selection !== undefined)
     throw new WalrusError(
       'INVALID_ARGUMENT',
@@ -129,7 +130,7 @@ async function replacedIds(
 ): Promise<string[] | undefined> {
   const ids = new Set<string>()
   try {
-    for await (const batch of to > from ? topic.read({ from, to, signal }) : []) {
+    for await (const batch of to > from ? topic.read({ from, to, redriven: true, signal }) : []) {
       if (batch.gap !== undefined) return undefined
       for (const record of batch) if (replaces(record.packedHeaders) && record.keyText !== null) ids.add(record.keyText)
     }

@@ -63,7 +63,8 @@ export function addRead(program: Command, context: CommandContext, action: Comma
         .argParser(repeatable)
         .conflicts('group'),
     )
-    .option('--no-redriven', 'leave out the copies that a redrive has appended')
+    .option('--redriven', 'also print the copies that a redrive has appended; the default with --format and --group')
+    .option('--no-redriven', 'leave those copies out')
     .option('--limit <number>', 'stop after this many records', parseCount)
     .option('--follow', 'keep waiting for new records, until Ctrl-C')
     .option(
@@ -167,15 +168,12 @@ function printerOf({ json, values, format }: ReadOptions, codec: Codec, stdout: 
 }
 
 /** Builds the record filter. Resolves to undefined if all records are wanted. */
-async function matcherFor(
-  { key, grep, where, redriven, from, to }: ReadOptions,
-  codec: Codec,
-): Promise<Matcher | undefined> {
+async function matcherFor({ key, grep, where, from, to }: ReadOptions, codec: Codec): Promise<Matcher | undefined> {
   const period =
     to instanceof Date ? { fromMs: from instanceof Date ? from.getTime() : undefined, toMs: to.getTime() } : undefined
-  if ([key, grep, where, period].every((given) => given === undefined) && redriven) return undefined
+  if ([key, grep, where, period].every((given) => given === undefined)) return undefined
   const { matcherOf } = await import('@walrus-log/console/internal/records/filter.js')
-  return matcherOf({ key, grep, where, redriven, ...period }, codec)
+  return matcherOf({ key, grep, where, ...period }, codec)
 }
 
 async function printRecords(
@@ -195,6 +193,7 @@ async function printRecords(
     to: typeof to === 'number' ? to : undefined,
     partition,
     follow,
+    redriven: options.redriven ?? options.format !== undefined,
     signal,
   })) {
     if (batch.gap !== undefined) {
@@ -239,7 +238,7 @@ async function consumeRecords(
       : await consumerInApplication(beside, topic, group, { from, to, checkpoint, signal }, () => left)
   try {
     for await (const record of consumer) {
-      const isWanted = options.redriven || !record.isRedriven
+      const isWanted = options.redriven !== false || !record.isRedriven
       if (isWanted) await stdout.write(`${stdout.escaped(print(record))}\n`)
       // The pipe is closed, so the reader may not have received this record.
       if (stdout.isClosed) break
@@ -279,7 +278,12 @@ async function consumerInApplication(
         for (const partition of new Set(places.map((place) => place.partition))) {
           const offsets = places.filter((place) => place.partition === partition).map(({ offset }) => offset)
           const wanted = new Set(offsets)
-          for await (const batch of topic.read({ partition, from: offsets[0], to: offsets.at(-1)! + 1 }))
+          for await (const batch of topic.read({
+            partition,
+            from: offsets[0],
+            to: offsets.at(-1)! + 1,
+            redriven: true,
+          }))
             for (const record of batch) if (wanted.has(record.offset)) yield record
         }
       }

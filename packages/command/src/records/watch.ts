@@ -110,7 +110,7 @@ async function jobsOf(walrus: Walrus, now: TopicStats, then: TopicStats): Promis
   let added = 0
   for (let from = Math.max(endOf(then.partitions), first); from < to;) {
     try {
-      for await (const batch of queue.topic.read({ from, to }))
+      for await (const batch of queue.topic.read({ from, to, redriven: true }))
         for (const { offset } of batch) [added, from] = [added + 1, offset + 1]
       break
     } catch (error) {

@@ -87,7 +87,7 @@ async function withRecord<Result>(
   signal: AbortSignal,
   use: (record: LogRecord<unknown>) => Result,
 ): Promise<Result> {
-  for await (const batch of topic.read({ partition, from: offset, to: offset + 1, signal }))
+  for await (const batch of topic.read({ partition, from: offset, to: offset + 1, redriven: true, signal }))
     for (const record of batch) return use(record)
   const message = `partition ${partition} of ${topic.name} has no record at offset ${offset}; it may have been compacted away, or not be written yet`
   throw new WalrusError('OFFSET_OUT_OF_RANGE', message, { offset })

@@ -94,7 +94,7 @@ async function readTail(
     let stepBytes = 0
     const isTooMuch = (): boolean => step > 1 && (stepBytes > share.bytes || records.length > 8 * share.records)
     try {
-      for await (const batch of topic.read({ partition, from: start, to: tail.readFrom, signal })) {
+      for await (const batch of topic.read({ partition, from: start, to: tail.readFrom, redriven: true, signal })) {
         for (const record of batch) {
           records.push(showRecord(record, topic.config.codec))
           stepBytes += records.at(-1)!.bytes

@@ -92,7 +92,7 @@ export async function decodeShown(
     const left = new Map(run.map((shown) => [shown.offset, shown]))
     const { partition, offset: from } = run[0]
     try {
-      for await (const batch of topic.read({ partition, from, to: run.at(-1)!.offset + 1 }))
+      for await (const batch of topic.read({ partition, from, to: run.at(-1)!.offset + 1, redriven: true }))
         for (const record of batch) {
           const shown = left.get(record.offset)
           if (shown === undefined) continue

@@ -23,7 +23,7 @@ export async function withPreviews<Place extends RecordPlace>(
     const wanted = new Map(run.map((place) => [place.offset, place]))
     const [{ partition, offset: from }] = run
     try {
-      for await (const batch of topic.read({ partition, from, to: run.at(-1)!.offset + 1, signal })) {
+      for await (const batch of topic.read({ partition, from, to: run.at(-1)!.offset + 1, redriven: true, signal })) {
         for (const record of batch) {
           bytes += record.bytes?.length ?? 0
           const place = wanted.get(record.offset)

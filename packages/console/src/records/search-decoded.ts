@@ -41,7 +41,7 @@ export async function* searchDecoded(
   }
   for (const { partition, ...range } of ranges.flatMap((range) => without(range, rangesIn(skip, range.partition)))) {
     let { from } = range
-    for await (const batch of topic.read({ partition, ...range, signal })) {
+    for await (const batch of topic.read({ partition, ...range, redriven: true, signal })) {
       if (batch.gap !== undefined) {
         const to = Math.min(batch.to, range.to)
         yield { covered: { partition, from, to }, lost: to - Math.max(batch.from, from), matches: 0, records: [] }

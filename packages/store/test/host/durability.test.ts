@@ -23,7 +23,7 @@ async function open(...args: Parameters<typeof Walrus.open>): Promise<Walrus> {
 
 async function valuesOf(topic: Topic<string>): Promise<string[]> {
   const values: string[] = []
-  for await (const batch of topic.read()) for (const { value } of batch) values.push(value!)
+  for await (const batch of topic.read({ redriven: true })) for (const { value } of batch) values.push(value!)
   return values
 }
 

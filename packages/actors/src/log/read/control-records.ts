@@ -14,13 +14,13 @@ export function isControlRecord(record: LogRecord<unknown>): boolean {
   return !record.hasValue && record.headersContain(CONTROL_BYTES) && record.headers?.[CONTROL_HEADER] === true
 }
 
-/** Splits a batch at its control records, and omits them. */
-export function visibleParts<Value>(batch: Batch<Value>): Batch<Value>[] {
+/** Splits a batch at its hidden records, and omits them. */
+export function visibleParts<Value>(batch: Batch<Value>, isHidden = isControlRecord): Batch<Value>[] {
   const parts: Batch<Value>[] = []
   let from = batch.baseOffset
   let count = 0
   for (const record of batch) {
-    if (isControlRecord(record)) {
+    if (isHidden(record)) {
       if (count > 0) parts.push(batch.part(from, count))
       count = 0
     } else if (count++ === 0) from = record.offset

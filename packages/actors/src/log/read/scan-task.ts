@@ -25,10 +25,13 @@ import {
 import { importDefault } from '../../runtime/threads/module-loader.js'
 import { loadFileSystem } from '../common/file-system.js'
 import { segmentReaderOf } from '../pool/segment-readers.js'
+import { KEPT_CONTENT, type WindowContent } from '../pool/window-content.js'
+import { refill } from '../pool/window-store.js'
 import { codecOf } from '../values/codec.js'
 import { Batch } from './batch.js'
 import { visibleParts } from './control-records.js'
 import { Gap } from './gap.js'
+import { originalsOf } from './redriven-copies.js'
 
 /**
  * The approximate amount of data for one call of the map function. Small enough that the threads finish at about the same time, and large
@@ -66,11 +69,14 @@ export interface ScanRequest extends ScanSlice {
   codec: Codec
   /** Set if the topic stores the events of an entity type. */
   hidesControlRecords: boolean
+  /** See `ScanOptions`. */
+  redriven: boolean
   /** URL of the user's module. */
   module: string
   args: unknown
   /** One word, which is nonzero once the scan is cancelled. */
   stop: SharedArrayBuffer
+  reuseMemory: boolean
 }
 
 /** The second argument of a scan's map function. */
@@ -165,7 +171,10 @@ function layoutOf(
 }
 
 /** The last slice's window. Shared memory does not hasten a garbage collection, so a window per slice would add up to gigabytes. */
-let spareWindow: Region | undefined
+let spareWindow: ScanWindow | undefined
+
+/** `fills` lets a record that the map function has kept detect that the window was filled again. */
+type ScanWindow = { region: Region; fills: Int32Array }
 
 /** Runs the map function on one slice. */
 export async function scan(request: ScanRequest): Promise<ScanReply> {
@@ -210,7 +219,7 @@ class SliceSource {
   /** A read error, recorded to distinguish it from errors of the map function. */
   failure: unknown
   /** The first buffer that the slice's files were read into. */
-  window: Region | undefined
+  window: ScanWindow | undefined
   readonly #request: ScanRequest
   readonly #reader: SegmentReader
   readonly #stop: Int32Array
@@ -221,39 +230,43 @@ class SliceSource {
     this.#stop = new Int32Array(request.stop)
   }
 
-  /** Batches and their views are valid until the next one is requested. */
+  /** A batch can be read until the next one is requested. */
   *batches(): Generator<Batch | Gap, void, undefined> {
     const { from, partition, offsetFrom, offsetTo, fetched } = this.#request
     if (fetched !== undefined) {
       const region = Region.allocate(fetched.length)
       region.u8.set(fetched)
-      return yield* this.#batchesIn(region, fetched.length)
+      return yield* this.#batchesIn(region, fetched.length, KEPT_CONTENT)
     }
-    let region = spareWindow ?? Region.allocateHashed(READ_CHUNK_BYTES)
+    this.window = spareWindow ?? { region: Region.allocateHashed(READ_CHUNK_BYTES), fills: new Int32Array(1) }
     spareWindow = undefined
-    this.window = region
+    let { region } = this.window
     for (let position = from; position.offset < offsetTo;) {
+      const content = refill(this.window)
       const filled = this.#fill(position, region)
       if (filled.bytesNeeded !== undefined) region = Region.allocateHashed(filled.bytesNeeded)
       position = filled.next
       if (filled.gap !== undefined && filled.gap.to > offsetFrom) {
         yield new Gap({ ...filled.gap, from: Math.max(filled.gap.from, offsetFrom) }, partition)
       }
-      yield* this.#batchesIn(region, filled.bytes)
+      yield* this.#batchesIn(region, filled.bytes, content)
       if (filled.bytes === 0 && filled.gap === undefined && filled.bytesNeeded === undefined) return
     }
   }
 
-  *#batchesIn(region: Region, bytes: number): Generator<Batch, void, undefined> {
+  *#batchesIn(region: Region, bytes: number, content: WindowContent): Generator<Batch, void, undefined> {
     const { topic, partition, codec, offsetFrom, offsetTo } = this.#request
     const decoder = codecOf({ name: topic, codec })
     for (let at = 0, end = 0; at < bytes; at = end) {
       end = at + batchLength(region, at)
       // If the first offset is in the middle of a segment, that segment can still contain batches that were trimmed.
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= offsetFrom) continue
-      const batch = new Batch(region, at, end, partition, decoder, offsetFrom).before(offsetTo)
+      const batch = new Batch(region, at, end, partition, decoder, offsetFrom, content).before(offsetTo)
+      if (this.#request.reuseMemory) batch.withoutCopies()
+      const originals = this.#request.redriven ? undefined : originalsOf(batch)
+      if (this.#request.hidesControlRecords) for (const part of originals ?? [batch]) yield* visibleParts(part)
+      else if (originals !== undefined) yield* originals
       // Compaction may have removed all of its records.
-      if (this.#request.hidesControlRecords) yield* visibleParts(batch)
       else if (batch.count > 0) yield batch
     }
   }

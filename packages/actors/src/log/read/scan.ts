@@ -32,12 +32,16 @@ export interface ScanOptions<Part> {
   initial?: Part | undefined
   /** Passed to every call of the map function. Must be structured-cloneable. Default: undefined. */
   args?: unknown
+  /** As in `ReadOptions`: the records' bytes are views that are valid only until the next batch. Default: false. */
+  reuseMemory?: boolean | undefined
   /** Scans only this partition. Default: all partitions. */
   partition?: number | undefined
   /** Starts at this offset, or at the first record at or after this time, in each partition. Default: the first record. */
   from?: ConsumeTo | undefined
   /** Stops before this offset, or before the first record at or after this time, in each partition. Default: the end. */
   to?: ConsumeTo | undefined
+  /** Also scans the copies that `redrive` has appended. Default: false. */
+  redriven?: boolean | undefined
   /** The number of threads that read and map. Default: one per core, and at most 4 if records come from an object store. */
   threads?: number | undefined
   /** Aborts the scan, which rejects with the signal's reason. */
@@ -52,9 +56,11 @@ const scanOptions = z.later(() =>
     reduce: z.callback<(total: unknown, part: unknown) => unknown>(),
     initial: z.optional(z.unknown()),
     args: z.optional(z.unknown()),
+    reuseMemory: z._default(z.boolean(), false),
     partition: z.optional(z.whole(0)),
     from: z.optional(endPosition()),
     to: z.optional(endPosition()),
+    redriven: z._default(z.boolean(), false),
     threads: z._default(z.whole(1, SCAN_THREADS_MAX), Math.min(usableCores(), SCAN_THREADS_MAX)),
     signal: z.optional(abortSignal()),
   }),
@@ -77,9 +83,11 @@ export async function scanTopic<Part>(
     reduce,
     initial,
     args,
+    reuseMemory,
     partition,
     from = 0,
     to,
+    redriven,
     threads,
     signal,
   } = checkOptions(scanOptions(), options as ScanOptions<unknown>)
@@ -157,9 +165,11 @@ export async function scanTopic<Part>(
           topic: name,
           codec,
           hidesControlRecords,
+          redriven,
           module: url,
           args,
           stop,
+          reuseMemory,
         })
         .catch((cause) => {
           throw isWalrusError(cause) ? cause : scanFailed(url, cause)
