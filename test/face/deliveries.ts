@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest'
 import type { GroupLag, LogRecord, Walrus } from 'walrus-log'
+import {
+  checkCompactedLetters,
+  checkRedrivenReads,
+  checkRedrivenScans,
+} from '../../packages/actors/test/group/redrive-checks.js'
 import { until } from '../../packages/cluster/test/nodes/node-processes.js'
 import { appendNumbers, numbers, sorted, valuesOf } from '../../packages/cluster/test/support/numbers.js'
 import { type Host, uses } from './hosts.js'
@@ -213,6 +218,19 @@ export function deliveryTests(host: Host): void {
       ['stopped', 0, 1],
     ])
     expect(await topic.deadLetters()).toMatchObject({ pending: 1 })
+  })
+
+  test('reads and scans skip redriven copies, unless they are asked for them', async () => {
+    const topics = ['sums', 'sums.dead']
+    const walrus = await host.walrus({ produce: topics, consume: topics, group: ['mail', 'walrus-redrive'] })
+    await checkRedrivenReads(walrus, (promise) => promise)
+    await checkRedrivenScans(walrus)
+  })
+
+  test("a compacted topic's letter is redriven only while it is its key's newest record", async () => {
+    const topics = ['docs', 'docs.dead']
+    const walrus = await host.walrus({ produce: topics, consume: topics, group: ['embed', 'walrus-redrive'] })
+    await checkCompactedLetters(walrus, (promise) => promise)
   })
 
   test('selected dead letters can be redriven or discarded, even if more than 10,000 others precede them', async () => {

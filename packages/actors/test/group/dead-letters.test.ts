@@ -35,7 +35,7 @@ async function scene(options: TopicOptions = {}, walrus: Walrus = logOf()) {
     }
     await Promise.all(producers.map((producer) => producer.close()))
   }
-  const redriven = async (): Promise<number[]> => (await readAll(origin)).map(({ value }) => value)
+  const redriven = async (): Promise<number[]> => (await readAll(origin, { redriven: true })).map(({ value }) => value)
   return { origin, letters, put, redriven }
 }
 

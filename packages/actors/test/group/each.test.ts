@@ -429,7 +429,7 @@ describe('redrive', () => {
     await topic.producer({ partition: 1 }).append('b1')
     expect(await letters.redrive()).toEqual({ redriven: 2, skipped: 1 })
     expect(await letters.redrive()).toEqual({ redriven: 0, skipped: 0 })
-    expect((await readAll(topic))[3]).toMatchObject({
+    expect((await readAll(topic, { redriven: true }))[3]).toMatchObject({
       partition: 1,
       key: 'a',
       headers: { trace: 7, 'walrus-redriven': { offset: 0 } },
@@ -446,7 +446,7 @@ describe('redrive', () => {
     expect((await topic.stats()).groups.map(({ lag }) => lag)).toEqual([0, 0, 0])
 
     const other = await topicOf([])
-    await other.producer().append('copied', { headers: (await readAll(topic))[3].headers })
+    await other.producer().append('copied', { headers: (await readAll(topic, { redriven: true }))[3].headers })
     expect(await rest(other, 'each')).toEqual(['copied'])
   })
 
@@ -476,11 +476,9 @@ describe('redrive', () => {
     expect(delivered).toEqual([stored])
   })
 
-  test('refuses to redrive a dead letter whose original topic is deleted or compacted, and keeps the letter', async () => {
+  test('refuses to redrive a dead letter whose original topic is deleted, and keeps the letter', async () => {
     const topic = await topicOf(['a1'])
     const letters = await deadLetterAll(topic)
-    await shared().topic(topic.name, { cleanup: 'compact' })
-    await expectRefusal(letters.redrive(), 'INVALID_ARGUMENT')
     await shared().deleteTopic(topic.name)
     await expectRefusal(letters.redrive(), 'UNKNOWN_TOPIC')
     const again = await topicOf([], 1, shared(), topic.name)

@@ -32,7 +32,7 @@ test('an edited letter reaches only the group that failed it, with its key, head
   const { origin, letters } = await failed(['a', 'b', 'c'])
   expect(await letters.redrive({ offset: 1, value: 'B' })).toEqual({ redriven: 1, skipped: 0 })
   expect([await received(origin, 'g'), await received(origin, 'other')]).toEqual([['B'], ['a', 'b', 'c']])
-  for await (const [record] of origin.read({ partition: 1, from: 3 })) {
+  for await (const [record] of origin.read({ partition: 1, from: 3, redriven: true })) {
     expect(Buffer.from(record.key!).toString()).toBe('k')
     expect(record.headers).toEqual({ own: 1, 'walrus-redriven': expect.objectContaining({ isEdited: true }) })
   }
@@ -56,7 +56,7 @@ test('bytes are copied unchanged during the call, and null removes the value', a
   await redriving
   await letters.redrive({ offset: 1, value: null })
   const stored: unknown[] = []
-  for await (const batch of origin.read({ partition: 1, from: 2 }))
+  for await (const batch of origin.read({ partition: 1, from: 2, redriven: true }))
     for (const record of batch) stored.push(record.bytes && Buffer.from(record.bytes).toString())
   expect(stored).toEqual(['12345678901234567890', null])
 })
@@ -65,7 +65,7 @@ test('an invalid or oversized edit is refused, and the letter stays pending', as
   const { origin, letters } = await failed(['a'])
   for (const [options, field] of [
     [{ value: 1 }, 'offset'],
-    [{ offset: 0, value: 1n }, 'value'],
+    [{ offset: 0, value: new Map() }, 'value'],
     [{ offset: 0, bytes: 'a' }, 'bytes'],
     [{ offset: 0, value: 1, bytes: Buffer.from('1') }, 'bytes'],
   ])
@@ -109,7 +109,9 @@ test('after kills during edits, each letter is delivered once', async () => {
   }
   const walrus = await openInlineLog(directory)
   await (await walrus.topic('jobs.dead')).redrive()
-  const redriven = (await readAll(await walrus.topic<number>('jobs'))).slice(values.length).map(({ value }) => value)
+  const redriven = (await readAll(await walrus.topic<number>('jobs'), { redriven: true }))
+    .slice(values.length)
+    .map(({ value }) => value)
   expect(redriven.filter((value) => value < 0).length).toBeGreaterThanOrEqual(4)
   expect(redriven.map(Math.abs).sort((one, other) => one - other)).toEqual(values)
 })

@@ -119,23 +119,41 @@ async function change(
   const { stdout, stderr } = context
   const { limit, dryRun, json } = options
   const performing = { stderr, signal: context.interruptible() }
-  let [done, skipped] = [0, 0]
+  let [done, skipped, superseded] = [0, 0, 0]
   if (dryRun) {
-    const list = await perform('deadLetters', { topic, ...choiceOf(options), limit: 0 }, options, performing)
-    done = Math.min(list.count, limit ?? list.count)
+    const input = { topic, ...choiceOf(options), limit: 0, countsSuperseded: how === 'redrive' }
+    const list = await perform('deadLetters', input, options, performing)
+    superseded = list.superseded ?? 0
+    done = Math.min(list.count - superseded, limit ?? list.count)
     if (!json) showLetters(topic, list, stdout)
   } else {
     const report = await perform(how, { topic, ...choiceOf(options), limit }, options, performing)
     done = 'redriven' in report ? report.redriven : report.discarded
     skipped = report.skipped
+    superseded = ('redriven' in report && report.superseded) || 0
   }
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
+  if (superseded > 0)
+    stderr.line(
+      `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key; use 'walrus discard'`,
+    )
   const [member, did, would] =
     how === 'redrive' ? ['redriven', 'Redrove', 'Would redrive'] : ['discarded', 'Discarded', 'Would discard']
-  if (json) stdout.line(JSON.stringify({ dir: locationOf(options), topic, dryRun, [member]: done, skipped }))
+  if (json)
+    stdout.line(
+      JSON.stringify({
+        dir: locationOf(options),
+        topic,
+        dryRun,
+        [member]: done,
+        skipped,
+        superseded: superseded || undefined,
+      }),
+    )
   else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
   if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)
   if (done > 0 || !isChosen(options) || limit === 0) return EXIT_OK
+  if (superseded > 0) return EXIT_FAILED
   stderr.line(`no pending dead letter matches; 'walrus dead-letters ${topic}${placeFlags(options)}' lists them`)
   return EXIT_FAILED
 }

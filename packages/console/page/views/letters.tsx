@@ -19,12 +19,16 @@ const ERRORS_SHOWN = 100
 
 async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
   const {
-    count: chosen,
+    count: matching,
+    superseded = 0,
     errors,
     ends,
     letters: [first],
-  } = await call('deadLetters', { ...choice, limit: 1 })
-  if (chosen === 0) return { effect: 'No such dead letter is pending any more.' }
+  } = await call('deadLetters', { ...choice, limit: 1, countsSuperseded: how === 'redrive' })
+  if (matching === 0) return { effect: 'No such dead letter is pending any more.' }
+  const chosen = matching - superseded
+  const left = `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key.`
+  if (chosen === 0) return { effect: left }
   const letters = <strong>{counted(chosen, 'dead letter')}</strong>
   const rows = errors
     .slice(0, 8)
@@ -37,13 +41,16 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
     effect: (
       <>
         {how === 'redrive' ? (
-          <p>{letters} will be delivered again, each only to the group that failed it.</p>
+          <p>
+            {letters} will be delivered again, each only to the group that failed it, unless its topic is compacted.
+          </p>
         ) : (
           <p>
             {letters} will never be delivered. The records stay in {choice.topic}, but cannot be redriven.
           </p>
         )}
-        {chosen === 1 && first && (
+        {superseded > 0 && <p>{left}</p>}
+        {matching === 1 && first && (
           <p class="line">
             <span class="mono">
               {first.partition}/{first.offset}

@@ -5,7 +5,7 @@ import { systemErrorCode } from '@walrus-log/core'
 import { decodeShown } from '../records/decode.js'
 import { attempt, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
-import { existingTopic, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
+import { existingTopic, flag, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
 
 const CHOICE = {
   topic: text,
@@ -23,7 +23,13 @@ const CHOICE = {
 export const LETTER_OPERATIONS = {
   deadLetters: operation(
     {},
-    { ...CHOICE, limit: wholeUpTo(10_000, 100), examineMax: optionalWhole, lengthMax: optionalWhole },
+    {
+      ...CHOICE,
+      limit: wholeUpTo(10_000, 100),
+      examineMax: optionalWhole,
+      lengthMax: optionalWhole,
+      countsSuperseded: flag,
+    },
     async ({ walrus, signal, decode }, { topic: name, source, lengthMax, ...filter }) => {
       const topic = await existingTopic(walrus, name)
       const { letters, ...list } = await topic.deadLetters({ ...filter, topic: source, signal })

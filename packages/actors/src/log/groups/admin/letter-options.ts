@@ -52,6 +52,8 @@ export type DeadLetterOptions = DeadLetterFilter & {
   limit?: number | undefined
   /** Stops after examining this many pending records, whether they match or not. Default: no limit. */
   examineMax?: number | undefined
+  /** Counts the `superseded` letters, which reads their compacted topics. Default: false. */
+  countsSuperseded?: boolean | undefined
   /** Aborts the call, which rejects with the signal's reason. */
   signal?: AbortSignal | undefined
 }
@@ -65,6 +67,8 @@ export interface DeadLetterList<Value = unknown> {
    * `ends` has left some offsets unread.
    */
   pending: number
+  /** With `countsSuperseded`: the matching letters that a redrive would leave pending. See `RedriveReport`. Omitted if there are none. */
+  superseded?: number
   /** False if counting stopped early because of `examineMax`. */
   isComplete: boolean
   /** The matching letters grouped by error, most frequent first. At most 1,000 entries, so their sum may be less than `count`. */
@@ -143,7 +147,11 @@ const redriveOptions = z.later(() =>
 )
 
 const deadLetterOptions = z.later(() =>
-  z.optionsOf<DeadLetterOptions>()({ ...redriveOptions().shape, examineMax: z.optional(z.whole(1)) }),
+  z.optionsOf<DeadLetterOptions>()({
+    ...redriveOptions().shape,
+    examineMax: z.optional(z.whole(1)),
+    countsSuperseded: z.optional(z.boolean()),
+  }),
 )
 
 const editOptions = z.later(() =>

@@ -13,27 +13,36 @@ import type { TopicPlace } from '../../client/place.js'
 import { type LogRecord, REDRIVEN_HEADER } from '../../read/batch.js'
 import { encodeHeaders } from '../../values/codec.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from '../dead-letters.js'
+import { CompactedOrigins } from './compacted-origins.js'
+import type { AdministeredTopic } from './group-admin.js'
 
 /** Appends the dead letters of one topic to the partitions that they came from. */
 export class Origins {
+  readonly compacted: CompactedOrigins
   readonly #client: LogClient
   readonly #letters: TopicPlace
   readonly #topics = new Map<string, TopicPlace>()
   readonly #producers = new Map<string, OwnProducer<Uint8Array>>()
 
-  constructor(client: LogClient, letters: TopicPlace) {
-    this.#client = client
-    this.#letters = letters
+  constructor(letters: AdministeredTopic) {
+    this.#client = letters.client
+    this.#letters = letters.place
+    this.compacted = new CompactedOrigins(letters)
   }
 
   /** Resolves when all records are durable. Validates all of them before sending any. Waits for room in a buffer. */
   async putBack(records: readonly LogRecord<unknown>[], signal: AbortSignal | undefined): Promise<void> {
     let appends: { producer: OwnProducer<Uint8Array>; append(): Promise<unknown> }[] = []
     const byGroup = new Map<string, DeadLetter>()
+    const compacted: [LogRecord<unknown>, DeadLetter][] = []
     for (const record of records) {
       const { [DEAD_LETTER_HEADER]: header, ...own } = record.headers!
       const letter = header as DeadLetter
       const producer = await this.#producerFor(letter)
+      if (this.compacted.has(letter)) {
+        compacted.push([record, letter])
+        continue
+      }
       byGroup.set(`${letter.topic}/${letter.group}`, letter)
       const headers = { ...own, [REDRIVEN_HEADER]: letter }
       appends.push({
@@ -49,6 +58,11 @@ export class Origins {
       appends = appends.filter((_, index) => refused[index])
       await appends[0]?.producer.ready({ signal })
     }
+    // A key that has been written since its letter was chosen needs no copy, because its group gets that record.
+    if (compacted.length > 0) await this.compacted.catchUp(signal)
+    await this.compacted.putBack(compacted, async (letter, { key, bytes, headers }) =>
+      appendDurably(this.#client, await this.#producerFor(letter), bytes, { key, headers }),
+    )
     // Check again: a Kafka member that joined during the appends may have missed these letters when it claimed the group.
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
   }
@@ -73,6 +87,10 @@ export class Origins {
         field: 'value',
       })
     const place = await this.#open(letter.topic)
+    if (place.config.cleanup === 'compact') {
+      const message = `the letter came from the compacted topic ${letter.topic}, in which another value would replace its key's value for all groups; append that value there, and discard the letter`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value' })
+    }
     const key = record.key ?? undefined
     const fixed = letter.partition < place.partitions.length ? letter.partition : undefined
     const partition = new OutputTopic(this.#client, place).partitionOf(key, fixed)
@@ -139,10 +157,10 @@ export class Origins {
         `${origin}, which no longer exists; create that topic again, or discard its letters`,
       )
     }
-    if (config.cleanup === 'compact') {
+    if (config.cleanup === 'compact' && config.owner != null) {
       throw new WalrusError(
         'INVALID_ARGUMENT',
-        `${origin}, which is compacted, so the letter would replace the newest value of its key; read ${name} with a consumer, and handle the letters there`,
+        `${origin}, which only its owner may write; read ${name} with a consumer, and handle the letters there`,
       )
     }
     const place = await control.openTopic(topic, { codec })

@@ -2,6 +2,7 @@
 // spans, so letters can be redriven or discarded in any order.
 
 import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError } from '@walrus-log/core'
+import { loadLater } from '../../../runtime/load-part.js'
 import { currentPartitions } from '../../client/added-partitions.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
 import type { LogRecord } from '../../read/batch.js'
@@ -15,6 +16,7 @@ import {
   type DeadLetterList,
   type DeadLetterOptions,
   errorPattern,
+  type LetterRunOptions,
   letterMatcher,
 } from './letter-options.js'
 
@@ -32,11 +34,17 @@ export interface LetterRange {
   to: number
 }
 
+export interface LetterPlan {
+  cursors: Map<number, Cursor>
+  ranges: LetterRange[]
+  nexts: number[]
+}
+
 /** Returns the cursors by partition, and the offset ranges that the filter selects. The ranges exclude letters that arrive later. */
 export async function planLetters(
   { client, place }: AdministeredTopic,
   { partition, offset, ends }: DeadLetterFilter,
-): Promise<{ cursors: Map<number, Cursor>; ranges: LetterRange[]; nexts: number[] }> {
+): Promise<LetterPlan> {
   client.requireAccepting()
   const { name, createdMs } = place.config
   const groups = await client.control.groupCursors(name, createdMs)
@@ -81,7 +89,8 @@ export async function* readSpans(
   spans: readonly number[],
   signal: AbortSignal | undefined,
 ): AsyncGenerator<LogRecord<unknown>[], void, undefined> {
-  const read = (from: number) => readTopic(client, place, access, { partition, from, follow: false, signal })
+  const read = (from: number) =>
+    readTopic(client, place, access, { partition, from, follow: false, redriven: true, signal })
   for (let span = 0; span < spans.length;) {
     const from = Math.max(spans[span], readFirstOffset(client.memory, place.partitions[partition].slot))
     let isAtEnd = true
@@ -111,11 +120,44 @@ export function letterOf(record: LogRecord<unknown>): DeadLetter | undefined {
   return isLetter && partition! >= 0 ? (letter as DeadLetter) : undefined
 }
 
+/** Yields the letters in the ranges that were pending at the plan, and that the filter selects. Each is valid until the next. */
+export async function* matchingLetters(
+  topic: AdministeredTopic,
+  { cursors, ranges, nexts }: LetterPlan,
+  options: LetterRunOptions,
+): AsyncGenerator<[LogRecord<unknown>, DeadLetter], void, undefined> {
+  const matches = letterMatcher(options)
+  for (const { partition, from, to } of ranges) {
+    const spans = spansWithin(pendingSpans(topic, partition, cursors.get(partition), nexts[partition]), from, to)
+    for await (const records of readSpans(topic, partition, spans, options.signal))
+      for (const record of records) {
+        const letter = letterOf(record)
+        if (letter !== undefined && matches(record, letter)) yield [record, letter]
+      }
+  }
+}
+
+/** The number of matching letters that a redrive would leave pending. */
+async function countSuperseded(
+  topic: AdministeredTopic,
+  plan: LetterPlan,
+  options: DeadLetterOptions,
+): Promise<number> {
+  const { CompactedOrigins } = await loadLater(() => import('./compacted-origins.js'))
+  const origins = new CompactedOrigins(topic)
+  await origins.watch(matchingLetters(topic, plan, options), options.signal)
+  let count = 0
+  if (origins.isEmpty) return count
+  for await (const letter of matchingLetters(topic, plan, options)) count += Number(origins.isSuperseded(...letter))
+  return count
+}
+
 /** See `Topic.deadLetters`. */
 export async function listLetters(topic: AdministeredTopic, options: DeadLetterOptions): Promise<DeadLetterList> {
   const { limit = 100, examineMax = Number.POSITIVE_INFINITY, signal } = options
   signal?.throwIfAborted()
-  const { cursors, ranges, nexts } = await unlessAborted(signal, planLetters(topic, options))
+  const plan = await unlessAborted(signal, planLetters(topic, options))
+  const { cursors, ranges, nexts } = plan
   const spans = nexts.map((next, partition) => pendingSpans(topic, partition, cursors.get(partition), next))
   const list = { count: 0, pending: offsetCount(spans.flat()), isComplete: true }
   const letters: DeadLetterList['letters'] = []
@@ -141,7 +183,15 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
     // Some offsets have no record, such as those of compacted records, and the one that opening a `producerId` uses in a cluster.
     if (list.isComplete) list.pending -= offsetCount(within) - (examined - before)
   }
-  return { ...list, errors: counts.errors, groups: counts.groups, letters, ends: nexts }
+  const superseded = options.countsSuperseded ? await countSuperseded(topic, plan, options) : 0
+  return {
+    ...list,
+    ...(superseded > 0 && { superseded }),
+    errors: counts.errors,
+    groups: counts.groups,
+    letters,
+    ends: nexts,
+  }
 }
 
 const offsetCount = (spans: readonly number[]): number =>

@@ -13,11 +13,21 @@ import { sleep } from '../../../runtime/timers.js'
 import type { Membership } from '../../client/group-messages.js'
 import type { LogRecord } from '../../read/batch.js'
 import { highWatermark } from '../../read/reader.js'
+import type { DeadLetter } from '../dead-letters.js'
 import { type GroupClient, memberIdentity } from '../group-client.js'
 import type { AdministeredTopic } from './group-admin.js'
 import { type LetterRunOptions, letterMatcher } from './letter-options.js'
 import { Origins } from './origins.js'
-import { type LetterRange, letterOf, pendingSpans, planLetters, readSpans, spansWithin } from './pending-letters.js'
+import {
+  type LetterPlan,
+  type LetterRange,
+  letterOf,
+  matchingLetters,
+  pendingSpans,
+  planLetters,
+  readSpans,
+  spansWithin,
+} from './pending-letters.js'
 
 /** How many letters are redriven per sync and commit. After a crash, up to this many may be redriven twice. */
 const LETTERS_AT_ONCE = 100
@@ -39,17 +49,20 @@ export class LetterRun {
   readonly #options: LetterRunOptions
   /** Undefined when discarding. */
   readonly #origins: Origins | undefined
+  #plan!: LetterPlan
+  #isWatchingKeys = false
 
   constructor(topic: LetterTopic, how: 'redrive' | 'discard', options: LetterRunOptions) {
     this.#topic = topic
     this.#options = options
-    this.#origins = how === 'redrive' ? new Origins(topic.client, topic.place) : undefined
+    this.#origins = how === 'redrive' ? new Origins(topic) : undefined
   }
 
   async run(): Promise<this> {
     const { signal } = this.#options
     signal?.throwIfAborted()
-    const { cursors, ranges } = await planLetters(this.#topic, this.#options)
+    this.#plan = await planLetters(this.#topic, this.#options)
+    const { cursors, ranges } = this.#plan
     // A topic without dead letters was probably named by mistake. Do not create the group there, because its lag would grow forever.
     if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
     try {
@@ -146,7 +159,10 @@ export class LetterRun {
         position = record.offset + 1
         if (letter === undefined) skipped++
         else if (!matches(record, letter)) addOffset(kept, record.offset)
-        else {
+        else if (this.#origins !== undefined && (await this.#isSuperseded(record, letter))) {
+          addOffset(kept, record.offset)
+          this.superseded++
+        } else {
           // A discarded letter is not read again, so it needs no copy.
           chosen.push(this.#origins === undefined ? record : record.alone())
           if (this.#origins !== undefined) bytes += record.storedBytes
@@ -158,6 +174,17 @@ export class LetterRun {
     // The remaining offsets have no record, and must not count as pending.
     position = to
     await commit()
+  }
+
+  /** The first letter of a compacted topic causes one search for the keys of all. */
+  async #isSuperseded(record: LogRecord<unknown>, letter: DeadLetter): Promise<boolean> {
+    const { compacted } = this.#origins!
+    await compacted.learn(letter)
+    if (compacted.has(letter) && !this.#isWatchingKeys) {
+      this.#isWatchingKeys = true
+      await compacted.watch(matchingLetters(this.#topic, this.#plan, this.#options), this.#options.signal)
+    }
+    return compacted.isSuperseded(record, letter)
   }
 
   async #commit(
