@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { type Codec, type Region, shown, WalrusError } from '@walrus-log/core'
-import { parseJson } from './json.js'
+import { DIGITS_MIN, parseJson } from './json.js'
 import { pack, unpackIn } from './msgpack.js'
 import { shortText } from './short-text.js'
 import { HAS_LONE_SURROGATE, type StoredForm, storable } from './storable.js'
@@ -45,7 +45,8 @@ const jsonCodec: ValueCodec = {
   name: 'json',
   prepare: stringify,
   encode: (value) => Buffer.from(stringify(value), 'utf8'),
-  decode: (region, at, length) => parseJson(textIn(region, at, length)),
+  decode: (region, at, length) =>
+    length < DIGITS_MIN ? JSON.parse(textIn(region, at, length)) : parseJson(textIn(region, at, length)),
 }
 
 const msgpackCodec: ValueCodec = {

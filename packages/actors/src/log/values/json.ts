@@ -1,14 +1,14 @@
 // Parses the values of the 'json' codec without rounding their integers.
 
 /** Every shorter integer is exact as a number. */
-const DIGITS_MIN = 16
+export const DIGITS_MIN = 16
 const INTEGER = /^-?\d+$/
 /** What may precede a value in JSON. */
 const BEFORE_VALUE = ':,[ \t\r\n'
 
 /** Like `JSON.parse`, but an integer whose digits would change as a number is a `bigint`. */
 export function parseJson(text: string): unknown {
-  return text.length >= DIGITS_MIN && mayRound(text) ? JSON.parse(text, exactly) : JSON.parse(text)
+  return mayRound(text) ? JSON.parse(text, exactly) : JSON.parse(text)
 }
 
 function exactly(_key: string, value: unknown, { source = '' }: { source?: string }): unknown {
