@@ -42,7 +42,7 @@ function membersOf(settings: Settings, walrus: Walrus, directory: string, count:
   const scan = async (threads: number): Promise<number> => {
     const startMs = performance.now()
     const reduce = (left: number, right: number): number => left + right
-    const found = await walrus.scan<number>(TOPIC, MAP, { reduce, threads })
+    const found = await walrus.scan<number>(TOPIC, MAP, { reduce, threads, reuseMemory: true })
     if (found !== count * RECORD_BYTES)
       throw new Error(`scan: ${found} bytes were read, but ${count * RECORD_BYTES} were sent`)
     return bytes / ((performance.now() - startMs) / 1000)
