@@ -25,7 +25,7 @@ const NONE = { format: 'none', text: '' }
 
 async function recordsIn(topic: Topic<unknown>) {
   const records = []
-  for await (const batch of topic.read()) if (batch.gap === undefined) records.push(...batch.copy())
+  for await (const batch of topic.read({ redriven: true })) if (batch.gap === undefined) records.push(...batch.copy())
   return records
 }
 
