@@ -1,6 +1,6 @@
 // Definitions shared by the export writer and the export parser. The format is specified in docs/reference/export.md.
 
-import { REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
+import { CopiedHeaders, REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
 import type { Codec } from '@walrus-log/core'
 
 export { packValue, QUEUE_HEADER, REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
@@ -116,5 +116,5 @@ class HeaderName {
 
 /** Converts entries to a producer's `headers` option. */
 export function headersOption(entries: readonly HeaderEntry[]): Record<string, unknown> {
-  return new Map(entries.map(([name, value]) => [new HeaderName(name), value])) as object as Record<string, unknown>
+  return CopiedHeaders.of(new Map(entries.map(([name, value]) => [new HeaderName(name), value])))
 }
