@@ -1,7 +1,9 @@
 // Who may use the files that a log and its backups create.
 
+import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { openLog, temporaryDirectory } from './fixture.js'
 
@@ -12,7 +14,20 @@ function useUmask(mask: number): void {
   onTestFinished(() => void process.umask(before))
 }
 
+const ENTRY = new URL('../../../../dist/index.js', import.meta.url)
+const STRANGER = { uid: 60_001, gid: 60_001 }
+const canBeOthers = spawnSync(process.execPath, ['--check', fileURLToPath(ENTRY)], STRANGER).status === 0
+
 describe.skipIf(process.platform === 'win32')('modes', () => {
+  test.runIf(canBeOthers)('a reader outside the group is refused at once, and told why', async () => {
+    const directory = temporaryDirectory()
+    fs.chmodSync(directory, 0o755)
+    await openLog(directory)
+    const program = `await (await import('${ENTRY}')).Walrus.open(process.argv[1], { readOnly: true })`
+    const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program, directory], STRANGER)
+    expect(String(stderr)).toContain("run as the log's user, or as a member of its group")
+  })
+
   test.each([false, true])(
     'others get no access, and the group gets what the umask leaves (shared: %s)',
     async (shared) => {
