@@ -1,5 +1,9 @@
+// Virtual time would not wait for this to load.
+import '@walrus-log/actors/internal/log/buffer/watch.js'
 import { newKafkaProducerId } from '@walrus-log/core'
 import { expect, test } from 'vitest'
+import { ConnectedProgram } from '../programs/connected-program.js'
+import { settingOf } from '../programs/programs.js'
 import { fetch, kafkaScene, produce, TOPIC } from './scene.js'
 
 test.each([false, true])(
@@ -22,3 +26,20 @@ test.each([false, true])(
     expect((await done(fetch(client, 1))).records).toHaveLength(1)
   },
 )
+
+test("a redriven copy after a Kafka group's cursor does not keep a buffer full", async () => {
+  const { world, done, connect, create } = await kafkaScene()
+  const client = connect(await create({ bufferBytes: 1, codec: 'utf8' }))
+  const topic = await done(new ConnectedProgram(settingOf(world, 30_000)).open(TOPIC))
+  const { nodeId } = await done(client.send('FindCoordinator', { key: 'sink', keyType: 0 }, 3))
+  await world.pass(6000)
+  const topics = [{ name: TOPIC, partitions: [{ partitionIndex: 0, committedOffset: 0 }] }]
+  await done(connect(world.nodes[nodeId - 1]).send('OffsetCommit', { groupId: 'sink', topics }, 8))
+  const headers = { 'walrus-redriven': { topic: TOPIC, group: 'billing' } }
+  await done(topic.producer().appendBatch(['copy'], { headers }))
+  await world.pass(3000)
+  expect(await done(produce(client, ['next']))).toBeGreaterThan(0)
+  await world.pass(3000)
+  expect((await done(fetch(client, 0))).records).toHaveLength(1)
+  expect((await done(topic.stats())).groups[0]).not.toHaveProperty('dropped')
+})
