@@ -14,8 +14,8 @@ import { renderTable } from '../output/table.js'
 import {
   ALIVE_S,
   type ClusterOptions,
-  clusterOption,
   chooseNode,
+  clusterOption,
   isFinal,
   type NodeOptions,
   nodeAt,
