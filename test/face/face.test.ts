@@ -10,6 +10,7 @@ import { clusterHost, type Host, logHost, securedHost, sharedLogHost } from './h
 import { joinedTests } from './joined.js'
 import { outageTests } from './outage.js'
 import { pauseTests } from './pauses.js'
+import { producerTests } from './producers.js'
 import { programTests } from './programs.js'
 import { queueTests } from './queues.js'
 import { recordTests } from './records.js'
@@ -32,6 +33,7 @@ function sharedTests(host: Host): void {
   // These come first, because one of them backs up the whole log.
   describe('queues', () => queueTests(host))
   recordTests(host)
+  describe('producers and options', () => producerTests(host))
   retentionTests(host)
   describe('buffers', () => bufferTests(host))
   groupTests(host)
@@ -51,6 +53,7 @@ describe('the command with --cluster', () => commandTests(cluster))
 describe.each([log, shared])('with a $kind', sharedTests)
 describe.each([cluster, secured])('with a $kind', { tags: 'deep' }, sharedTests)
 describe('buffers in the test kit', () => bufferTests('test kit'))
+describe('producers and options in the test kit', () => producerTests('test kit'))
 describe('queues in the test kit', () => queueTests('test kit'))
 
 describe.each([log, shared, cluster])('a blocked member with a $kind', blockedTests)

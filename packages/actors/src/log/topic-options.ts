@@ -11,6 +11,7 @@ import {
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_MS_MAX,
+  type Time,
   type TopicOwner,
   type TopicRequest,
 } from '@walrus-log/core'
@@ -131,7 +132,7 @@ export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOpt
 /** Options of `topic.trim`. */
 export type TrimOptions = CallOptions & {
   /** Removes the records before this offset or time, or all records (`'end'`). */
-  before: 'end' | number | Date
+  before: 'end' | number | Time
   /** The partition to trim. Default: all partitions. */
   partition?: number | undefined
 }
@@ -145,5 +146,5 @@ const trimOptions = z.later(() =>
 )
 
 /** Treats missing options as `{}`, so that the error names the required option. */
-export const checkTrimOptions = (options: TrimOptions | undefined): TrimOptions =>
+export const checkTrimOptions = (options: TrimOptions | undefined): z.Filled<typeof trimOptions> =>
   checkOptions(trimOptions(), options ?? ({} as TrimOptions))

@@ -1,6 +1,6 @@
 // The parts of zod that option checks need. Every thread of a log loads them, so they come from the smaller `zod/mini`.
 
-import { types } from 'node:util'
+import { type Time, timeMsOf } from '@walrus-log/core'
 import { custom, int, maximum, minimum, type output, pipe, strictObject, transform, type ZodMiniType } from 'zod/mini'
 
 export {
@@ -31,11 +31,11 @@ export const known = <Value>(isValid: (value: unknown) => boolean, wanted: strin
 
 export const callback = <Callback>() => known<Callback>((value) => typeof value === 'function', 'a function')
 
-/** A valid date from any realm, converted to this realm's `Date`. */
+/** A valid `Time` from any realm, converted to this realm's `Date`. */
 export const date = () =>
   pipe(
-    known<Date>((value) => types.isDate(value) && !Number.isNaN(Date.prototype.getTime.call(value)), 'a date'),
-    transform((value) => new Date(value)),
+    known<Time>((value) => timeMsOf(value) !== undefined, 'a date'),
+    transform((value) => new Date(timeMsOf(value)!)),
   )
 
 /** An integer from `min` to `max`. */

@@ -1,3 +1,4 @@
+import type { Time } from '@walrus-log/core'
 import type { OpenOptions } from '../walrus/open-options.js'
 import type { Walrus } from '../walrus/walrus.js'
 
@@ -6,7 +7,7 @@ export type TestKitOptions = {
   /** Determines ids, `Math.random()`, and the order in which appends are acknowledged. The same seed repeats the run. Default: 1. */
   seed?: number | undefined
   /** The date at which the clock starts, as a `Date` or in milliseconds since 1970. Default: 1 January 2030, 00:00 UTC. */
-  now?: Date | number | undefined
+  now?: Time | number | undefined
   /** After this many steps at one instant, the kit reports an endless loop. One record takes about 5 steps. Default: 20,000. */
   eventsMax?: number | undefined
   /** Called with the events of the log and its actors, as with `Walrus.open`. Default: failures become process warnings. */

@@ -2,7 +2,16 @@
 
 import type { ConsumeTo, Topic, Walrus } from '@walrus-log/actors'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
-import { checkOptions, isAbortSignal, isDate, systemErrorCode, type WalrusError, whenAborted } from '@walrus-log/core'
+import {
+  checkOptions,
+  isAbortSignal,
+  isDate,
+  systemErrorCode,
+  type Time,
+  timeMsOf,
+  type WalrusError,
+  whenAborted,
+} from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
 import { Coverage, type OffsetRange } from './coverage.js'
@@ -76,7 +85,10 @@ export const callbackOption = <Callback>() =>
     .describe('a function')
 
 const position = z
-  .union([offset, z.custom<Date>((value) => isDate(value) && !Number.isNaN(value.getTime()))])
+  .union([
+    offset,
+    z.custom<Time>((value) => timeMsOf(value) !== undefined).transform((time) => new Date(timeMsOf(time)!)),
+  ])
   .optional()
   .describe('an offset or a date')
 
@@ -212,7 +224,7 @@ export function firstOffsetLeft(error: unknown, offset: number): number {
 async function rangesOf(
   topic: Topic<unknown>,
   retained: readonly OffsetRange[],
-  from: ConsumeTo = 0,
+  from: number | Date = 0,
   to = Number.POSITIVE_INFINITY,
 ): Promise<OffsetRange[]> {
   const ranges: OffsetRange[] = []

@@ -1,13 +1,13 @@
 // Where readers and consumers start and stop.
 
-import { WalrusError } from '@walrus-log/core'
+import { type Time, WalrusError } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 
 /** A position in a partition: its start, its end, an offset, or the first record at or after a time. */
-export type ConsumeFrom = 'start' | 'end' | number | Date
+export type ConsumeFrom = 'start' | 'end' | number | Time
 
 /** Where reading stops in a partition: before an offset, or before the first record at or after a time. */
-export type ConsumeTo = number | Date
+export type ConsumeTo = number | Time
 
 export const position = z.later(() => z.union([z.literal('start'), z.literal('end'), z.whole(0), z.date()]))
 

@@ -1,4 +1,4 @@
-import { checkOptions, SCHEDULE_LISTED_MAX, WalrusError } from '@walrus-log/core'
+import { checkOptions, SCHEDULE_LISTED_MAX, type Time, WalrusError } from '@walrus-log/core'
 import {
   checkCalendar,
   checkTimeOptions,
@@ -17,7 +17,7 @@ export interface ScheduleOptions extends CallOptions {
    * When the record is due: a date, or milliseconds since 1970. A time in the past is due at once. A recurring record starts then. Default:
    * `afterMs`, `cron` or `everyMs` decides.
    */
-  at?: Date | number | undefined
+  at?: Time | number | undefined
   /** The record is due this many milliseconds after the call. A recurring record starts then. Default: `at`, `cron` or `everyMs` decides. */
   afterMs?: number | undefined
   /** Your own id, of up to 256 characters. If the topic has a pending record with this id, that record stays. Default: a generated id. */
