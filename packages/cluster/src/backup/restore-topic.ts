@@ -95,11 +95,11 @@ async function resumeOffsetOf(
   restoredCount: number,
   signal: AbortSignal,
 ): Promise<number> {
-  const own = await lastOf(source.read({ partition, signal }), restoredCount)
+  const own = await lastOf(source.read({ partition, redriven: true, signal }), restoredCount)
   if (own === undefined) return source.offsets()[partition].first
   const offset = own.count - 1
   const isKept = offset >= target.offsets()[partition].first
-  const other = isKept ? await lastOf(target.read({ partition, from: offset, signal }), 1) : undefined
+  const other = isKept ? await lastOf(target.read({ partition, from: offset, redriven: true, signal }), 1) : undefined
   if (other?.record.offset === offset && isDeepEqual(contentOf(own.record), contentOf(other.record)))
     return own.record.offset + 1
   const message = `${source.name} already exists in the cluster with records or offsets that differ from this backup, in partition ${partition}; restore it into another cluster, or delete the topic there, which loses its groups and all records that the backup lacks`
@@ -136,9 +136,13 @@ async function copy(
   // It flushes before it sends a refused record again, which would count as dropping it.
   const producer = target.producer({ partition, trace: false, onFull: 'drop' })
   let sent = 0
-  for await (const batch of source.read({ partition, from })) {
+  let wasRedriven = false
+  for await (const batch of source.read({ partition, from, redriven: true })) {
     if (signal.aborted) break
-    for (const { key, headers, timestamp, bytes } of batch) {
+    for (const { key, headers, timestamp, bytes, isRedriven } of batch) {
+      // Readers recognize redriven copies by the first record of a batch.
+      if (isRedriven !== wasRedriven) await producer.flush()
+      wasRedriven = isRedriven
       const options = { key, headers: headers && CopiedHeaders.of(headers), timestamp }
       while (!(bytes === null ? producer.send(null, options) : producer.sendEncoded(bytes, options))) {
         // A record that fails also frees up space, so `ready` is not enough. Flush to detect a failure before any later record is sent.

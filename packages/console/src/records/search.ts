@@ -178,7 +178,7 @@ async function search(
       const args: SliceArgs = { filter: { ...filter, ...period }, codec, limit, keepsNewest: newest, lengthMax, skip }
       const scan = { reduce, initial: null, args, partition, from, to, signal: stop.signal }
       try {
-        if (decoder === undefined) await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, scan)
+        if (decoder === undefined) await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, { ...scan, redriven: true })
         else {
           const left = wanted.map((range, index) => ({ ...range, from: Math.max(range.from, retained[index].from) }))
           for await (const part of searchDecoded(opened, left, decoder, args, stop.signal)) reduce(null, part)
@@ -238,7 +238,7 @@ async function rangesOf(
 async function offsetOfTime(topic: Topic<unknown>, { partition, from, to }: OffsetRange, time: Date): Promise<number> {
   if (from === to) return to
   try {
-    for await (const batch of topic.read({ partition, from: time })) return batch.baseOffset
+    for await (const batch of topic.read({ partition, from: time, redriven: true })) return batch.baseOffset
     return to
   } catch (error) {
     return firstOffsetLeft(error, from)
