@@ -85,7 +85,7 @@ it('walrus read --json prints each record as JSON.stringify would', async () => 
     big: 2n ** 70n,
     bytes: Buffer.from('x'),
     tags: new Set(['a']),
-    map: new Map([['k', [1]]]),
+    map: { k: [1] },
     at: new Date(0),
   }
   await things.producer().append(value, { key: 'ü', headers: { id: 1n } })

@@ -224,6 +224,7 @@ test.each(['backup', 'bucket'])(
     expect(await send(after.url, 'lost')).toMatchObject({ isRepeat: false })
     expect((await edit(after.url, 0, 'second A')).error.message).toContain('not a pending dead letter')
     expect((await edit(after.url, 1, 'second B')).result.redriven).toBe(1)
-    expect(await valuesIn(await restored.topic('t'))).toEqual(['a', 'b', 'kept', 'kept A', 'lost', 'second B'])
+    const records = await recordsIn(await restored.topic('t'))
+    expect(records.map(({ value }) => value)).toEqual(['a', 'b', 'kept', 'kept A', 'lost', 'second B'])
   },
 )
