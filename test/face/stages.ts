@@ -48,6 +48,25 @@ export function stageTests(host: Host): void {
     expect((await input.describeGroup('stalled')).lag).toBe(3)
   })
 
+  test('a sink continues if another process trims past its position while it starts', async () => {
+    const warnings = collectWarnings()
+    const rights = { ...uses('overtaken', 'overtaken'), admin: ['overtaken'] }
+    const walrus = await host.walrus(rights)
+    const topic = await walrus.topic<number>('overtaken', { codec: 'json' })
+    const other = await (await (host.peer?.() ?? host.walrus(rights))).topic('overtaken')
+    await appendNumbers(topic, 0, 6)
+    const stored: string[] = []
+    await topic
+      .consumer('overtaken', { follow: false })
+      .eachBatch((_, { positions }) => stored.push(positions.get(0)!), { recordsMax: 2, positions: () => [] })
+    const rows: number[] = []
+    const positions = () => other.trim({ before: topic.offsets()[0].next - 2 }).then(() => [stored[0]])
+    await topic
+      .consumer('overtaken', { follow: false })
+      .eachBatch((records) => rows.push(...records.map(({ value }) => value)), { positions })
+    expect([rows, warnings]).toEqual([[4, 5], [expect.stringContaining('the log has removed them')]])
+  })
+
   test("a sink stores each record once, although its former owner's batch arrives late", async () => {
     const walrus = await host.walrus(uses('sunk', 'sunk'))
     const topic = await walrus.topic<number>('sunk', { codec: 'json' })
