@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { type Transaction, Walrus } from '#actors/index.js'
 import { openInlineLog, openLog, temporaryDirectory } from '../log/fixture.js'
 import { emptiedLog } from '../suite-log.js'
