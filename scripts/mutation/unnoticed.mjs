@@ -3,12 +3,6 @@
 /** File, removed code, its occurrence in the file (from 1), reason. @type {[string, string, number, string][]} */
 export const REASONS = [
   [
-    'backup/backup-log.js',
-    'without fs.syncDirectory(target)',
-    1,
-    'the replacement directory is created next, which syncs the same parent directory',
-  ],
-  [
     'log/truncate-partition.js',
     'without fs.syncDirectory(directory)',
     2,
