@@ -9,10 +9,10 @@ function waitFor(isStart: boolean) {
   return { batch, cancel, after, waiting }
 }
 
-test('a read that stops at the ends does not wait for a later append that is held up', async () => {
+test('a read that stops at the ends gives up on a later append that is held up', async () => {
   const { after, waiting } = waitFor(false)
   const [[ms, action]] = after.mock.calls
-  expect(ms).toBeLessThan(1000)
+  expect(ms).toBe(2000)
   action()
   await waiting
 })

@@ -72,7 +72,7 @@ test('a read without follow ends where the topic ended at the call', async () =>
 })
 
 describe.each([true, false])('a read that an append overtakes, with a direct connection: %s', (isDirect) => {
-  /** `disturb` decides what becomes of the append. Returns what was read, and whether the append was still pending then. */
+  /** `disturb` decides what becomes of the append. Returns what was read, whether the append was still pending then, and whether the read waited for it. */
   async function overtakenRead(isEndKnown: boolean, disturb: (owner: Sharer) => void) {
     const { orders, owner, sharer, host, run, done } = await scene({ isDirect })
     await run(() => orders.append('own'))
@@ -82,13 +82,15 @@ describe.each([true, false])('a read that an append overtakes, with a direct con
     disturb(owner.sharer)
     let isPending = true
     const onSettled = () => (isPending = false)
+    const { machine } = sharer.forwarder
+    const startMs = machine.nowMs()
     const { values, end } = await run(() => {
       const batches = orders.read()
       orders.append('after').then(onSettled, onSettled)
       return collect(batches)
     })
     expect(await done(end)).toBeUndefined()
-    return { values, isPending }
+    return { values, isPending, hasWaited: machine.nowMs() - startMs >= 2000 }
   }
 
   test.each([0, 1000])('leaves it out, if it is acknowledged %i ms later', async (lateMs) => {
@@ -98,7 +100,12 @@ describe.each([true, false])('a read that an append overtakes, with a direct con
 
   test('does not wait for it in a stalled partition', async () => {
     const stall = () => vi.spyOn(ServedTopic.prototype, 'append').mockImplementation(() => {})
-    expect(await overtakenRead(true, stall)).toEqual({ values: ['own'], isPending: true })
+    expect(await overtakenRead(true, stall)).toEqual({ values: ['own'], isPending: true, hasWaited: false })
+  })
+
+  test('does not wait for its timeout if another process has appended meanwhile', async () => {
+    const stall = () => vi.spyOn(ServedTopic.prototype, 'append').mockImplementation(() => {})
+    expect(await overtakenRead(false, stall)).toMatchObject({ values: ['own', 'foreign'], isPending: true })
   })
 
   test.each([0, 1000])('does not wait for room in a buffer that refuses it after %i ms', async (lateMs) => {
@@ -106,7 +113,11 @@ describe.each([true, false])('a read that an append overtakes, with a direct con
       vi.spyOn(ServedTopic.prototype, 'append').mockImplementation((_batch, _settle, fail) => {
         forwarder.machine.after(lateMs, () => fail(new WalrusError('TOPIC_FULL', 'the buffer is full')))
       })
-    expect(await overtakenRead(false, refuse)).toEqual({ values: ['own', 'foreign'], isPending: true })
+    expect(await overtakenRead(false, refuse)).toEqual({
+      values: ['own', 'foreign'],
+      isPending: true,
+      hasWaited: false,
+    })
   })
 })
 

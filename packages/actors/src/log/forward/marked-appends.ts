@@ -5,7 +5,7 @@ import type { EndMark } from '../client/calls.js'
 const MARKS_MAX = 64
 
 /** A batch that lies before the ends is committed, so its acknowledgement is on its way. This is how long a read allows for that. */
-const ACKNOWLEDGEMENT_MS_MAX = 500
+const ACKNOWLEDGEMENT_MS_MAX = 2000
 
 /** Marks are 32-bit numbers that wrap. */
 const isSince = (mark: number, since: number): boolean => ((mark - since) | 0) >= 0
@@ -24,7 +24,7 @@ export const awaitsBatches = ({ isStart, known }: EndMark, partition: number, ne
   isStart || next > (known[partition] ?? 0)
 
 /**
- * Waits for the lanes' `whenSettled`. A start waits to the end, or it would skip those batches. A read that stops at the ends does not wait for
+ * Waits for the lanes' `whenSettled`. A start waits to the end, or it would skip those batches. A read that stops at the ends gives up on
  * a batch that is held up. If only its acknowledgement was, the read includes it.
  */
 export async function awaitBatches(
