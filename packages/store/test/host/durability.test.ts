@@ -173,8 +173,8 @@ test('during an outage appends and close time out, and the next open uploads the
   const { direct, store, interrupt } = await interruptible({ leaseMs: 1000 })
   const directory = temporaryDirectory()
   // Checking the store and creating the topic may take longer than the limit below.
-  const earlier = await open(directory, { store, durability: 'store' })
-  await earlier.topic('orders', UTF8)
+  const earlier = await open(directory, { store })
+  await earlier.topic('orders', { ...UTF8, durability: 'store' })
   await earlier.close()
   const first = await open(directory, { store: { ...store, timeoutMs: 3000 }, lockWaitMs: 60_000 })
   const producer = await named(await first.topic('orders', UTF8))
