@@ -22,6 +22,14 @@ export function recordTests(host: Host): void {
     ])
   })
 
+  test('the values that a loop keeps stay valid', async () => {
+    const files = await (await host.walrus(uses('files'))).topic<Uint8Array>('files')
+    await Promise.all(numbers(0, 30).map((number) => files.append(Buffer.alloc(100_000, number))))
+    const kept = []
+    for await (const batch of files.read()) for (const { value } of batch) kept.push(value)
+    expect(kept.map((value) => value[0])).toEqual(numbers(0, 30))
+  })
+
   test('a topic appends without a producer, and a producer for each record stores each record once', async () => {
     const plain = await (await host.walrus(uses('plain'))).topic<number>('plain', { codec: 'json' })
     expect(await plain.append(0, { key: 'a' })).toMatchObject({ partition: 0, offset: 0 })

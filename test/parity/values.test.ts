@@ -18,16 +18,16 @@ const textOf = (bytes: Uint8Array | null): string => Buffer.from(bytes!).toStrin
 
 test('the bytes that records return stay valid, and web APIs accept them', async () => {
   const count = 60
-  const valueOf = (index: number) => Buffer.alloc(100_000, `${index} `)
+  const bytesOf = (index: number) => Buffer.alloc(100_000, `${index} `)
   const seen = await compare(places(), async ({ walrus }, see) => {
     const topic = await walrus.topic<Uint8Array<ArrayBuffer>>('kept')
-    await Promise.all(numbers(0, count).map((index) => topic.append(valueOf(index), { key: `${index}` })))
+    await Promise.all(numbers(0, count).map((index) => topic.append(bytesOf(index), { key: `${index}` })))
     const kept = []
     for await (const batch of topic.read()) for (const { key, value, bytes } of batch) kept.push({ key, value, bytes })
     const consumer = topic.consumer('keeper', { follow: false, checkpoint: { every: count } })
     for await (const { key, value, bytes } of consumer) kept.push({ key, value, bytes })
     const intact = kept.filter(({ key, value, bytes }, at) => {
-      const expected = valueOf(at % count)
+      const expected = bytesOf(at % count)
       return textOf(key) === `${at % count}` && expected.equals(value) && expected.equals(bytes!)
     })
     await see('intact', () => intact.length)
