@@ -43,7 +43,7 @@ test('large batches on a slow disk leave enough memory for new producers, and fa
   const walrus = await openLog(undefined, { ...tight, laneBytesMax: 32 * MIB, fileSystem: Faults.fileSystem })
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   faults.block(['write'], ['writer'])
-  const large = topic.producer()
+  const large = topic.producer({ onFull: 'drop' })
   while (large.send(filled(MIB, 0)));
   const other = topic.producer()
   expect(other.send(filled(1, 0))).toBe(true)
