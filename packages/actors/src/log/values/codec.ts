@@ -275,7 +275,8 @@ export function encodeHeaders(headers: unknown): Uint8Array | undefined {
 /** A dead letter and a redriven record repeat stored headers, which must not be refused. */
 function formOfHeaders(headers: object): 'msgpack' | 'unchecked' {
   if (types.isProxy(headers)) return 'msgpack'
-  return 'walrus-dead-letter' in headers || 'walrus-redriven' in headers ? 'unchecked' : 'msgpack'
+  const isCopy = 'walrus-dead-letter' in headers || 'walrus-redriven' in headers || 'walrus-was-redriven' in headers
+  return isCopy ? 'unchecked' : 'msgpack'
 }
 
 /** Whether this is the first byte of a msgpack `fixmap`, `map 16` or `map 32`. */
