@@ -185,7 +185,7 @@ describe('merging empty segments', () => {
   it('is noticed by a cut that could not hold the merged segments open', () => {
     const disk = fresh()
     backUp(disk)
-    const pinned = new PinnedPartition(disk, PARTITION, { left: 0 })
+    const pinned = new PinnedPartition(disk, PARTITION, { left: 0, bytesLeft: 0 })
     pinned.pin((base) => (base === 4 ? undefined : COPY))
     expect(pinned.isRewritten()).toBe(false)
     merge(disk)

@@ -155,7 +155,7 @@ describe('the last trimmed segment', () => {
         while (next.offset < offset) next = reader.fill(next, region, offset, true).next
         return { reader, next }
       })
-      const pinned = new PinnedPartition(disk, directory, { left: 16 })
+      const pinned = new PinnedPartition(disk, directory, { left: 16, bytesLeft: 0 })
       pinned.pin(() => undefined)
       const copied = pinned.fs.open(file, 'read')
       const held = disk.open(file, 'read')
