@@ -24,7 +24,7 @@ export default defineActor<NodeActor, { name: WorkloadName; self: number }>(({ a
     meet(all: ActorRef<NodeActor>[], toDriver: ActorRef<Driver>) {
       refs = all
       driver = toDriver
-      tells.push(...all.map(({ tell }) => tell))
+      tells.push(...all.map(({ tell }) => tell.with({ onFull: 'drop' })))
     },
   } as never
 })
