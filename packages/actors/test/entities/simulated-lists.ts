@@ -18,7 +18,7 @@ export function setUp(spansProcesses: boolean, given: Partial<EntitiesOptions> =
   const senderLink = new Link()
   const senders = new Senders(new PartitionRoutes(system.kernel(0), log.viewOf(senderLink)), async () => {})
   const ask = (key: string, method: string, ...args: unknown[]) => senders.get(key).request(method, args, undefined, {})
-  const tell = (key: string, method: string, ...args: unknown[]) => senders.get(key).post(method, args, false)
+  const tell = (key: string, method: string, ...args: unknown[]) => senders.get(key).post(method, args, true)
   let go!: () => void
   const gate = new Promise<void>((resolve) => {
     go = resolve
