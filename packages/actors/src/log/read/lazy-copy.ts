@@ -27,7 +27,8 @@ export class LazyCopy {
     const length = this.#end - this.#from
     // Small buffers come from Node's pool, and large ones are not zeroed first.
     const copy = Buffer.allocUnsafe(length)
-    copy.set(original.region.view(this.#from, length))
+    // `fill` calls `memcpy`, whereas `set` copies shared memory word by word.
+    copy.fill(original.region.view(this.#from, length))
     // Throws if another thread has overwritten the original meanwhile.
     void original.region
     noteCopy(length)
