@@ -12,6 +12,7 @@ import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { viewTopic } from '#core/log/topics/view-topic.js'
 import { indexFileName, nextIndexFileName, segmentFileName } from '#core/segment/segment-name.js'
+import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { repairPartition } from '#core/verify/repair-partition.js'
 import { verifyLog } from '#core/verify/verify-log.js'
 import { verifyPartition } from '#core/verify/verify-partition.js'
@@ -343,7 +344,8 @@ describe('a backup', () => {
         if (offset > 0) {
           writeState(disk, partition, { offsetFirst: offset })
           const end = { baseOffset: offset, position: 0, offset }
-          expect(removeTrimmedRest(disk, partition, end, undefined, 0)).toBe(offset)
+          // Only a real sync shows that the file has no other name, and so may be emptied.
+          expect(removeTrimmedRest(new NodeFileSystem(), partition, end, undefined, 0)).toBe(offset)
         }
         fill(partition, [String(offset++)])
         // Each round then has something to copy before it reaches the trimmed topic.
