@@ -2,14 +2,14 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { MessageChannel } from 'node:worker_threads'
 import {
-  isNodeFolder,
-  NodeFileSystem,
-  requireFolderPermission,
-  requireNetPermission,
   type BackupProgress,
   type BackupReport,
   checkOptions,
+  isNodeFolder,
+  NodeFileSystem,
   processWarning,
+  requireFolderPermission,
+  requireNetPermission,
   shown,
   WalrusError,
   whenAborted,

@@ -1,9 +1,9 @@
 // Discards the dead letters of retried jobs, because a later redrive would run those jobs again.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import type { DeadLetter } from '../groups/dead-letters.js'
-import { LetterRun } from '../groups/admin/redrive.js'
 import { planLetters } from '../groups/admin/pending-letters.js'
+import { LetterRun } from '../groups/admin/redrive.js'
+import type { DeadLetter } from '../groups/dead-letters.js'
 import type { LogRecord } from '../read/batch.js'
 import type { Topic } from '../topic.js'
 import { hashOfId } from './service/job-table.js'

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { requireNetPermission, WalrusError, STORE_NOTE } from '@walrus-log/core'
+import { requireNetPermission, STORE_NOTE, WalrusError } from '@walrus-log/core'
 import { notifyUser } from '../../../runtime/async-context.js'
 import type { StoreEvent } from '../../common/events.js'
 import type { LinkPlace, OpenStore, ScratchDirectory } from '../../store/store.js'
