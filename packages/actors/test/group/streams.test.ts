@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest'
 import type { Consumer, ConsumerOptions, LogRecord, Topic } from '#actors/index.js'
 import { ConsumerStream } from '#actors/log/groups/consumer-stream.js'
 import { newName, suiteLog } from '../suite-log.js'
+import { collectWarnings } from '../transaction/support.js'
 
 const shared = suiteLog()
 
@@ -61,6 +62,27 @@ const exactWays: [string, Way][] = [
     'pipeline(consumer, function)',
     (consumer, warehouse) => pipeline(consumer, (records) => warehouse.takeAll(records)),
   ],
+  [
+    'pipeline(consumer, function that awaits first)',
+    (consumer, warehouse) =>
+      pipeline(consumer, async (records) => {
+        await new Promise((resolve) => setImmediate(resolve))
+        await warehouse.takeAll(records)
+      }),
+  ],
+  [
+    'pipeline(consumer, generator that awaits first, function)',
+    (consumer, warehouse) =>
+      pipeline(consumer, toValuesLater, async (orders) => {
+        for await (const order of orders) await warehouse.take(order)
+      }),
+  ],
+  [
+    'a loop over a generator that awaits first',
+    async (consumer, warehouse) => {
+      for await (const order of toValuesLater(consumer)) await warehouse.take(order)
+    },
+  ],
 ]
 
 const bufferedWays: [string, Way][] = [
@@ -100,6 +122,21 @@ const finiteWays: [string, Way][] = [
   [
     'Readable.from(generator(consumer))',
     (consumer, warehouse) => pipeline(Readable.from(toValues(consumer)), warehouse.writable()),
+  ],
+  [
+    'pipeline(generator(consumer) that awaits first, …)',
+    (consumer, warehouse) => pipeline(toValuesLater(consumer), warehouse.writable()),
+  ],
+  [
+    'Readable.from(generator(consumer) that awaits first)',
+    (consumer, warehouse) => pipeline(Readable.from(toValuesLater(consumer)), warehouse.writable()),
+  ],
+  [
+    'ReadableStream.from(generator(consumer) that awaits first)',
+    (consumer, warehouse) =>
+      ReadableStream.from(toValuesLater(consumer)).pipeTo(
+        new WritableStream({ write: (order) => warehouse.take(order) }, { highWaterMark: 8 }),
+      ),
   ],
 ]
 
@@ -199,6 +236,15 @@ test('after pipelines with generators, a loop on the same consumer commits by it
   await expect(warehouse.takeAll(consumer)).rejects.toThrow('is refused')
   await consumer.close()
   expect([warehouse.taken.length, (await topic.describeGroup('g')).lag]).toEqual([30, COUNT - 30])
+})
+
+test.each([true, false])('a close after a stream warns unless its records are committed (%s)', async (isCommitted) => {
+  const consumer = (await orders()).consumer('g', { follow: false })
+  const warnings = collectWarnings()
+  await pipeline(consumer, toValues, new Warehouse(COUNT).writable())
+  if (isCommitted) await consumer.commit()
+  await consumer.close()
+  expect(warnings).toEqual(isCommitted ? [] : [expect.stringContaining('call commit()')])
 })
 
 test('a loop that begins in the callback of an unrelated stream commits by itself', async () => {
