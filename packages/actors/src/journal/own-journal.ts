@@ -85,7 +85,7 @@ export class OwnJournal implements JournalStore {
     const log = this.#log!
     if (decision.events.length === 0) return log.takeover.add(decision)
     const appended = log.append(decision.events)
-    log.takeover.onAppending(appended)
+    log.takeover.onAppending(appended, decision.events.length)
     appended.then(
       () => decision.settle(undefined),
       (error) => decision.settle(toError(error)),

@@ -1,6 +1,6 @@
 // Finds out whether another actor has written to a journal, so that its previous actor never answers from a stale state.
 
-import { WalrusError } from '@walrus-log/core'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Topic } from '../log/topic.js'
 import { toError } from '../system/kernel/errors.js'
 import type { JournalRecord } from './recovery.js'
@@ -24,8 +24,9 @@ export interface CheckRequest {
 }
 
 /**
- * The next append of events settles all requests, because it fails if it is fenced. Without one, the journal's end is searched. The caller
- * also waits for its earlier events, so a record is another actor's if it follows all of this actor's, or has taken the place of a snapshot.
+ * The next append of events settles all requests, because it fails if it is fenced. Without one, or if it fails otherwise, the
+ * journal's end is searched. The caller also waits for its earlier events, so a record is another actor's if it follows all of this actor's,
+ * or has taken the place of a snapshot.
  *
  * Invariant: no events were appended since any request in `#waiting` or `#searching` was made.
  */
@@ -60,13 +61,34 @@ export class TakeoverCheck {
     if (!this.#isRunning) void this.#run()
   }
 
-  onAppending(appended: Promise<unknown>): void {
+  /** Called right after `count` events were appended. */
+  onAppending(appended: Promise<unknown>, count: number): void {
     if (this.#waiting.length === 0 && this.#searching.length === 0) return
     const requests = this.#searching.splice(0).concat(this.#waiting.splice(0))
+    const { offset, sequence } = this.#journal.next()
+    const snapshot = this.openSnapshot
+    const from = Math.max(this.#offsetChecked, snapshot?.offset ?? offset - count)
+    const onFailed = async (error: Error): Promise<void> => {
+      // The requests came before these events, and need not fail with them.
+      const isClear =
+        systemErrorCode(error) !== 'PRODUCER_FENCED' && (await this.#isClear(from, sequence - count, snapshot))
+      settleAll(requests, isClear ? undefined : error)
+    }
     appended.then(
       () => settleAll(requests, undefined),
-      (error) => settleAll(requests, toError(error)),
+      (error) => onFailed(toError(error)),
     )
+  }
+
+  /** Whether the journal is known to end before a failed append. A record in its place proves no takeover, because it may be from that append. */
+  async #isClear(from: number, sequenceNext: number, snapshot: JournalPlace | undefined): Promise<boolean> {
+    try {
+      await this.#refresh()
+      await this.#searchFrom(from, (record) => isForeign(record, sequenceNext, snapshot))
+      return true
+    } catch {
+      return false
+    }
   }
 
   async #run(): Promise<void> {
@@ -82,20 +104,33 @@ export class TakeoverCheck {
   }
 
   async #search(): Promise<void> {
+    await this.#refresh()
+    const next = await this.#searchFrom(this.#offsetUnchecked, (record) =>
+      isForeign(record, this.#journal.next().sequence, this.openSnapshot),
+    )
+    if (next !== undefined && this.#searching.length > 0) this.#offsetChecked = next
+  }
+
+  async #refresh(): Promise<void> {
     const { name, parts } = this.#topic
     if (parts.client.hasOtherWriters) await parts.client.control.refresh(name, 0)
+  }
+
+  /** Throws if a record matches. Resolves to the journal's end, or to undefined if there was nothing to read. */
+  async #searchFrom(from: number, matches: (record: JournalRecord) => boolean): Promise<number | undefined> {
     const { first, next } = this.#topic.offsets()[0]
-    const from = this.#offsetUnchecked
-    if (next <= from) return
+    if (next <= from) return undefined
     // In a cluster, opening a producer consumes an offset without writing a record.
     for await (const records of this.#journal.read(Math.max(from, first))) {
-      for (const { offset, sequence = offset, isSnapshot } of records) {
-        if (sequence >= this.#journal.next().sequence || (sequence === this.openSnapshot?.sequence && !isSnapshot))
-          throw replacedError(name)
-      }
+      for (const record of records) if (matches(record)) throw replacedError(this.#topic.name)
     }
-    if (this.#searching.length > 0) this.#offsetChecked = next
+    return next
   }
+}
+
+function isForeign(record: JournalRecord, sequenceNext: number, openSnapshot: JournalPlace | undefined): boolean {
+  const { offset, sequence = offset } = record
+  return sequence >= sequenceNext || (sequence === openSnapshot?.sequence && !record.isSnapshot)
 }
 
 function settleAll(requests: readonly CheckRequest[], error: Error | undefined): void {
