@@ -36,3 +36,17 @@ test('a process of a shared log never weakens a topic for another', async () => 
   await script.topic('orders')
   expect(await acknowledged(application, 'orders')).toBe('disk')
 })
+
+test.each<Durability>(['os', 'disk'])(
+  "a command leaves a topic's durability alone, if the owner's is %s",
+  async (durability) => {
+    const directory = temporaryDirectory()
+    const owner = await openLog(directory, { shared: true, durability })
+    const application = await openLog(directory, { shared: true, durability: 'os' })
+    expect(await acknowledged(application, 'orders')).toBe('os')
+    const options = { shared: true, isGuest: true, isCommand: true }
+    await (await openLog(directory, options)).topic('orders', { create: false })
+    expect(await acknowledged(application, 'orders')).toBe('os')
+    expect(await acknowledged(owner, 'orders')).toBe(durability)
+  },
+)
