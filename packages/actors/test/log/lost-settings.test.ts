@@ -72,3 +72,18 @@ test('a queue keeps its jobs through a repair', async () => {
   repair(directory)
   expect(await (await (await openLog(directory)).queue('mail')).get(id)).toMatchObject({ input: { to: 'ada' } })
 })
+
+test('a topic that has grown opens with its first count of partitions after a repair', async () => {
+  const directory = temporaryDirectory()
+  const first = await openLog(directory)
+  await bill(first, [1])
+  await (await first.topic('orders')).alter({ partitions: 4 })
+  await first.close()
+  fs.rmSync(settingsOf(directory, 'orders'))
+  repair(directory)
+
+  const walrus = await openLog(directory)
+  expect(await bill(walrus, [2])).toEqual([2])
+  for (const partitions of [2, 4]) expect((await walrus.topic('orders', { partitions })).config.partitions).toBe(4)
+  for (const partitions of [1, 5]) await expectRefusal(walrus.topic('orders', { partitions }), 'TOPIC_MISMATCH')
+})
