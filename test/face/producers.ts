@@ -83,6 +83,38 @@ export function producerTests(host: Host | 'test kit'): void {
     expect(await valuesOf(topic)).toEqual([1, 2, 3])
   })
 
+  check("a caller may wait with flush, or fall back on the topic's append", async (open) => {
+    const topic = await open()
+    const producer = opening(topic)
+    const calls = [1, 2].map(async (number) => {
+      while (!producer.send(number)) await producer.flush().then(() => producer.ready())
+    })
+    expect(producer.send(3)).toBe(false)
+    await Promise.all([topic.append(3), ...calls])
+    await producer.close()
+    expect(sorted(await valuesOf(topic))).toEqual([1, 2, 3])
+  })
+
+  check('the next flush or close reports a record that was refused right before a flush', async (open) => {
+    const topic = await open()
+    for (const end of ['flush', 'close'] as const) {
+      const producer = opening(topic)
+      expect(producer.send(1)).toBe(false)
+      await producer.flush()
+      await expect(producer[end]()).rejects.toMatchObject({ ...invalid('onFull'), unacknowledged: 1 })
+      await producer.close()
+    }
+  })
+
+  check('each refusal of equal records is reported, but one record may be refused many times', async (open) => {
+    const topic = await open()
+    const producer = opening(topic)
+    expect([1, 1, 1, 2, 2].map((number) => producer.send(number))).not.toContain(true)
+    while (!producer.send(2)) await producer.ready()
+    const message = expect.stringMatching(/false 3 times .* unless it was sent in another form/)
+    await expect(producer.close()).rejects.toMatchObject({ ...invalid('onFull'), unacknowledged: 3, message })
+  })
+
   check('every call refuses an unknown option, and options that are no plain object', async (open, walrus, name) => {
     const topic = await open()
     const queue = await walrus.queue(`${name}-jobs`)

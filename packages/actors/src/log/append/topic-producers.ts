@@ -4,6 +4,7 @@ import type { TopicPlace } from '../client/place.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { Producer } from './producer.js'
 import type { ProducerOptions } from './producer-options.js'
+import { TopicRefusals } from './refused-records.js'
 import { ShortLivedProducers } from './short-lived-producers.js'
 
 /** A thread that creates more producers than this for one topic probably does not keep them. */
@@ -15,6 +16,8 @@ const byClient = new WeakMap<LogClient, Map<string, TopicProducers>>()
 export class TopicProducers {
   readonly #client: LogClient
   readonly #place: TopicPlace
+  readonly #refusals = new TopicRefusals()
+  readonly #onRefused = (): void => this.default.watchRefusals(this.#refusals)
   #created = 0
   #shortLived: ShortLivedProducers | undefined
   #default: Producer | undefined
@@ -63,6 +66,8 @@ export class TopicProducers {
     const { producers } = this.#client
     const producer = new Producer<Value>(this.#client, place, options, (closed) => producers.delete(closed), {
       shortLived,
+      refusals: this.#refusals,
+      onRefused: this.#onRefused,
     })
     if (options.trace !== false) producer.carryTraces(place.config.name)
     return producer
