@@ -195,4 +195,26 @@ export function producerTests(host: Host | 'test kit'): void {
     expect([await journal.ask.deposit(5), await accounts.get('ada').ask.deposit(7)]).toEqual([5, 7])
     await walrus.stop(journal)
   })
+
+  check('a handle or a producer from before the actors took the topic is refused too', async (_open, walrus, name) => {
+    const names = [name, `${name}-accounts`]
+    const earlier = await Promise.all(
+      names.map(async (each) => {
+        const topic = await walrus.topic<number>(each, { codec: 'msgpack' })
+        const [used, unused] = [topic.producer({ onFull: 'drop' }), topic.producer({ onFull: 'drop' })]
+        await Promise.all([used.append(1), topic.append(1)])
+        return { topic, used, unused }
+      }),
+    )
+    await walrus.topic(names[0], { owner: 'journal' })
+    await walrus.topic(names[1], { owner: 'events' })
+    for (const { topic, used, unused } of earlier) {
+      const calls = [topic, used, unused].flatMap((to) => [() => to.append(1), () => to.appendBatch([1])])
+      for (const call of [...calls, () => used.send(1), () => unused.send(1), () => topic.producer()])
+        await expect(attempt(call)).rejects.toMatchObject(invalid('topic'))
+      await walrus.topic(topic.name, { owner: null })
+      expect(await used.append(2)).toMatchObject({ offset: 2 })
+      await Promise.all([used.close(), unused.close()])
+    }
+  })
 }

@@ -17,7 +17,7 @@ export class TopicProducers {
   readonly #client: LogClient
   readonly #place: TopicPlace
   readonly #refusals = new TopicRefusals()
-  readonly #onRefused = (): void => this.default.watchRefusals(this.#refusals)
+  readonly #onRefused = (): void => this.#default?.watchRefusals(this.#refusals)
   #created = 0
   #shortLived: ShortLivedProducers | undefined
   #default: Producer | undefined
@@ -48,26 +48,31 @@ export class TopicProducers {
 
   /** The producer of `topic.append`. */
   get default(): Producer {
-    this.#default ??= this.#create(this.#place, {}, undefined)
+    if (this.#default !== undefined) return this.#default
+    this.#default = this.#create(this.#place, {}, undefined)
+    if (!this.#refusals.isEmpty) this.#onRefused()
     return this.#default
   }
 
-  create<Value>(place: TopicPlace, options: ProducerOptions): Producer<Value> {
+  /** `isOwner` is for the journal that owns the topic. */
+  create<Value>(place: TopicPlace, options: ProducerOptions, isOwner = false): Producer<Value> {
     const isShortLived = options.producerId === undefined && ++this.#created > KEPT_PRODUCERS_MAX
     if (isShortLived) this.#shortLived ??= new ShortLivedProducers(randomProducerId(this.#client))
-    return this.#create(place, options, isShortLived ? this.#shortLived : undefined)
+    return this.#create(place, options, isShortLived ? this.#shortLived : undefined, isOwner)
   }
 
   #create<Value>(
     place: TopicPlace,
     options: ProducerOptions,
     shortLived: ShortLivedProducers | undefined,
+    isOwner = false,
   ): Producer<Value> {
     const { producers } = this.#client
     const producer = new Producer<Value>(this.#client, place, options, (closed) => producers.delete(closed), {
       shortLived,
       refusals: this.#refusals,
       onRefused: this.#onRefused,
+      isOwner,
     })
     if (options.trace !== false) producer.carryTraces(place.config.name)
     return producer

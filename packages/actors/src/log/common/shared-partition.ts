@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
-import { type Durability, systemErrorCode } from '@walrus-log/core'
+import { type Durability, systemErrorCode, type TopicOwner } from '@walrus-log/core'
 import { blockWhile, notifyAll, ring } from '../../runtime/lanes/doorbell.js'
 import {
   PARTITION_AWAITS_STORE_AT,
@@ -23,6 +23,7 @@ import {
   PARTITION_LOST_FROM_AT,
   PARTITION_NEXT_SLOT_AT,
   PARTITION_NEXT_WRITER_AT,
+  PARTITION_OWNER_AT,
   PARTITION_PUBLISH_WANTED_AT,
   PARTITION_REFILL_WANTED_AT,
   PARTITION_ROLL_WANTED_AT,
@@ -68,6 +69,8 @@ export interface SyncWaitLimit {
 const HANDOVER_POLL_MS = 10
 /** By the value of `PARTITION_DURABILITY`. */
 const DURABILITIES = [undefined, 'none', 'os', 'disk', 'store'] as const
+/** By the value of `PARTITION_OWNER`. */
+const STATE_OWNERS: readonly (TopicOwner | undefined)[] = [undefined, 'journal', 'events', 'states', 'answers', 'inbox']
 
 /** The position moves by itself when a segment is rolled, and is 0 if it is unknown. */
 const isBefore = (one: Point, other: Point): boolean =>
@@ -359,6 +362,22 @@ export class SharedPartition {
   /** A view of the one word that changes with `alteredDurability`. */
   alteredDurabilityView(): Int32Array {
     const at = this.#at + PARTITION_DURABILITY_AT
+    return this.#memory.words.subarray(at, at + 1)
+  }
+
+  /** The topic's owner, if it refuses the application's appends. Kept in the topic's first partition. */
+  get stateOwner(): TopicOwner | undefined {
+    return STATE_OWNERS[this.#memory.words[this.#at + PARTITION_OWNER_AT]]
+  }
+
+  set stateOwner(owner: TopicOwner | null | undefined) {
+    const word = Math.max(0, STATE_OWNERS.indexOf(owner ?? undefined))
+    Atomics.store(this.#memory.words, this.#at + PARTITION_OWNER_AT, word)
+  }
+
+  /** A view of the one word that is not 0 while there is a `stateOwner`. */
+  stateOwnerView(): Int32Array {
+    const at = this.#at + PARTITION_OWNER_AT
     return this.#memory.words.subarray(at, at + 1)
   }
 

@@ -250,6 +250,7 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
       this.#slots.requireRoom(name, ends.length)
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
+      new SharedPartition(this.memory, place.partitions[0].slot).stateOwner = config.owner
       this.onConfigured(place)
       // The loop ends when the forwarding thread does. That thread reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
@@ -272,7 +273,9 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
     await this.#grow(config.name, config.createdMs, config.partitions, ends)
     place.config = { ...place.config, ...config, partitions: place.partitions.length }
     this.onConfigured(place)
-    new SharedPartition(this.memory, place.partitions[0].slot).alteredDurability = config.durability
+    const first = new SharedPartition(this.memory, place.partitions[0].slot)
+    first.alteredDurability = config.durability
+    first.stateOwner = config.owner
     await this.buffers.configure(place)
     return place
   }
