@@ -232,6 +232,53 @@ describe('a table', () => {
     expect((await values()).map((value) => JSON.parse(value).id)).toEqual(['1', '2', '3'])
   })
 
+  it.each([
+    ['"pa', 'ris"', 'paris'],
+    ['"pa\nr', 'is"', 'pa\nris'],
+    ['"pa\n', 'ris"', 'pa\nris'],
+  ])('that was cut within the quoted cell %j is resumed', async (first, rest, city) => {
+    const { add, run, values } = setUp()
+    add('a.csv', `name,city,age\nann,rome,1\ndee,${first}`)
+    expect(await run({ resume: false })).toMatchObject({ records: 1 })
+    add('a.csv', `${rest},4\neve,linz,5\n`)
+    expect(await run()).toMatchObject({ records: 2, rejected: 0, verified: true })
+    expect((await values()).map((value) => JSON.parse(value).city)).toEqual(['rome', city, 'linz'])
+  })
+
+  it('is refused if a line of its cut cell was stored as a row', async () => {
+    const { add, run } = setUp()
+    add('a.csv', 'name,city,age\nann,rome,1\ndee,"pa\nx,y,z\nr')
+    expect(await run({ resume: false })).toMatchObject({ records: 2 })
+    add('a.csv', 'is",4\n')
+    await expect(run()).rejects.toThrow('has grown since')
+  })
+
+  it('keeps every row with allRows, also in later runs without it', async () => {
+    const { add, run } = setUp()
+    add('a.csv', 'id,cents\n1,5\n2,6\nTotal,11\n3,7\n')
+    expect(await run({ allRows: true })).toMatchObject({ records: 4, rejected: 0, verified: true })
+    add('a.csv', 'Total,18\n')
+    expect(await run()).toMatchObject({ records: 1, resumed: 4, rejected: 0, verified: true })
+  })
+
+  it('that seemed to end is resumed with allRows, and no row is stored twice', async () => {
+    const { add, run, values } = setUp({ partitions: 2 })
+    const rows = (from: number): string => Array.from({ length: 40_000 }, (_, at) => `${from + at},1\n`).join('')
+    add('a.csv', `id,cents\n${rows(0)}\nnew,free\n${rows(40_000)}`)
+    expect(await run()).toMatchObject({ records: 40_000, rejected: 1 })
+    expect(await run({ allRows: true })).toMatchObject({ records: 40_001, rejected: 0, verified: true })
+    const stored = await values()
+    expect([stored.length, new Set(stored).size]).toEqual([80_001, 80_001])
+  })
+
+  it('is not resumed with allRows if a rejected row lies between its records', async () => {
+    const { add, run } = setUp()
+    add('a.csv', 'id,cents\n1,5\n2,6\nTotal,11\n3,7\n')
+    await run()
+    await expect(run({ allRows: true })).rejects.toThrow('ingest the file into a new topic')
+    expect(await run()).toMatchObject({ records: 0, resumed: 3, verified: true })
+  })
+
   it('that is followed by another is all that is stored, and every run says so', async () => {
     const { add, run, file } = setUp()
     add('a.csv', `day,visitors\n${'1,20\n'.repeat(100)}\nchannel,visits\n${'search,412\n'.repeat(50_000)}`)

@@ -22,7 +22,7 @@ export interface Input {
   encoding: string | undefined
   /** Up to this position, an earlier version has stored invalid bytes as U+FFFD, so their records still count. Unused for UTF-8. */
   lenientTo?: number | undefined
-  /** A release up to 0.9.0 has read the file, and has stored the records that `Screen` finds, so they still count. */
+  /** The records that `Screen` finds are stored: the file is a table read with `allRows`, or a release up to 0.9.0 has read it. */
   keepsStrays?: boolean | undefined
   /** The number of NUL bytes at the start, which are not read. `copytruncate` leaves them if the writer keeps its position. */
   holeBytes?: number | undefined

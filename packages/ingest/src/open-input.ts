@@ -43,7 +43,8 @@ export async function openInput(
   if (isFile && input.gzipBytes === undefined)
     input.headSample ??= await headSampleOf(input.path!, input.holeBytes!, input.sizeBytes!)
   try {
-    return await detected(input, settings, signal)
+    const opened = await detected(input, settings, signal)
+    return { ...opened, keepsStrays: settings.allRows === true && opened.layout.format === 'csv' }
   } catch (error) {
     if (!isFile || !settings.defersRefusal || !isWalrusError(error) || error.code !== 'INVALID_ARGUMENT') throw error
     return { ...input, layout: NO_LAYOUT, fileBytes: input.sizeBytes, source: undefined, refusal: error }

@@ -66,6 +66,8 @@ export type IngestOptions = {
   columns?: string[] | undefined
   /** Lines to skip before the CSV header. Default: detected. */
   skipLines?: number | undefined
+  /** Also store the CSV rows that look like notes, totals, units, headers, another table or a cut last row. Default: false. */
+  allRows?: boolean | undefined
   /** Path of the array of records in a JSON object, as in `data.items`. Default: `features` for GeoJSON, and otherwise none. */
   records?: string | undefined
   /** Partitions of a new topic. Default: one per core, at least 2. */
@@ -126,6 +128,7 @@ const ingestOptions = z.strictObject({
     .optional()
     .describe('names of columns, each once'),
   skipLines: z.number().int().min(0).max(SKIP_LINES_MAX).optional(),
+  allRows: z.boolean().default(false),
   records: z.string().min(1).optional().describe('the name of a list'),
   partitions: z.number().int().min(1).max(PARTITIONS_MAX).optional(),
   durability: durability

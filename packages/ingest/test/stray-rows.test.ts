@@ -81,7 +81,20 @@ describe('a row of the table is stored:', () => {
     [WORDS, 'name,Paris,clerk\nNote: the band,Leeds,music\n', 2],
     ['name,age\nAda,36\nAlan\n', '\nKurt\n', 1],
     ['word\nword\nother\n', 'word\n\nA whole sentence.\n', 2],
+    ['name,zip\nBob,10001\nCy,10002\n', '\nAda,K1A 0B1\nDee,10003\n', 2],
+    ['name,zip\nBob,10001\nCy,10002\n', '\nAda,pending\nDee,10003\n', 2],
+    ['title,author\nEmma,Austen\nUlysses,Joyce\n', '\nAnimal Farm,Orwell\n1984,Orwell\nKim,Kipling\n', 3],
+    ['title,author\nEmma,Austen\nUlysses,Joyce\n', '\nKim,Kipling\n1984,Orwell\n', 2],
+    ['name,version\nzlib,1.3\nxz,latest\n', '\ncurl,stable\ngit,2.5\n', 2],
+    ['text,label\nhello,a\nbye,b\n', '"Note: buy milk",\n# 1 fan,\n*sighs* ok,\n', 3],
+    [WORDS, '\n*sighs* ok,Leeds,actor\n\nname,Paris,clerk\n', 2],
+    [NUMBERS, 'new york, 5, USD\npending,,\n', 2],
   ])('%j, then %j', (table, rest, stored) => expectOutcome(table, rest, {}, stored))
+
+  it.each(['(direct),(none)', '[deleted],[removed]', '$,€'])('if it is the first, and has %j', (row) => {
+    const { values, rejects } = cutAndParse(`a,b\n${row}\nx,y\n`, { format: 'csv' })
+    expect([values.length, rejects]).toEqual([2, []])
+  })
 
   it('in a file with an empty line after each row', () => {
     const { values, rejects } = cutAndParse('name,age\n\nAda,36\n\nAlan,old\n\nKurt\n\n', { format: 'csv' })

@@ -28,6 +28,7 @@ interface IngestCommandOptions extends CommonOptions, CredentialFlags {
   quote?: 'double' | 'none'
   columns?: string[]
   skipLines?: number
+  allRows?: boolean
   records?: string
   partitions?: number
   producers?: number
@@ -69,6 +70,7 @@ export function addIngest(program: Command, context: CommandContext, action: Com
     )
     .option('--columns <names>', 'column names for CSV without a header, as in id,name,age', parseNames)
     .option('--skip-lines <number>', 'lines to skip before the CSV header', countFrom(0, SKIP_LINES_MAX))
+    .option('--all-rows', 'also store CSV rows that look like notes, totals, headers or another table')
     .option('--records <list>', 'path of the array of records in a JSON object, as in data.items')
     .option(
       '--partitions <number>',

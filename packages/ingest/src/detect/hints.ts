@@ -15,6 +15,7 @@ export interface Hints {
   quote?: 'double' | 'none' | undefined
   columns?: readonly string[] | undefined
   skipLines?: number | undefined
+  allRows?: boolean | undefined
   records?: string | undefined
   key?: string | undefined
   resume?: boolean

@@ -16,8 +16,18 @@ const PHRASE = /:(?:\s|$)|\s\S*\.$/
 
 const TOTAL = /^(?:grand |sub-?)?totals?:?$/i
 
-/** A currency, a common unit, or a word in brackets. */
-const UNIT = /^(?:\p{Sc}|%|°[CF]?|kg|[kcm]m|ms|m\/s|km\/h|[[(][\p{L}\p{Sc}%°][^\s"',]{0,11}[\])])$/u
+const UNIT = /^(?:\p{Sc}|%|°[CF]?|kg|[kcm]m|ms|m\/s|km\/h)$/u
+
+/** Some units are recognized only in brackets. Other words in brackets, such as `(none)`, are common values. */
+const BRACKETED = /^[[(]([^\s"',]{1,12})[\])]$/
+const SHORT_UNIT = /^(?:[smghlVAWKN]|sec|min|deg|k?Hz|[hk]?Pa|kWh?|USD|EUR|GBP)$/
+
+const THREE_WORDS = /\s\S+\s/
+
+/** One oddity also occurs in valid rows, so it takes this many to end a table. */
+const CLUES_MIN = 2
+
+const QUOTE = 0x22
 
 const CUT_ROW = 'the file ends within this row, which lacks cells; if the row is complete, add a line end'
 
@@ -39,6 +49,10 @@ interface Sketch {
   isText: boolean
 }
 
+interface Names extends Sketch {
+  isBelowNote: boolean
+}
+
 /**
  * Examines the chunks of one file, in order. A resumed run must count the same records, so a row is judged by the rows above it. Only the
  * rows at which the records end can depend on what follows them.
@@ -48,7 +62,7 @@ export class StrayRows {
   /** Matches a row that has several cells, or fills a table of one column, and is neither the header nor a total. Unless it follows a gap, it needs no closer look. */
   readonly #ordinary: RegExp
   /** What the first rows have in each column. */
-  readonly #kinds: ('value' | 'text' | undefined)[] = []
+  readonly #kinds: ('value' | 'text' | 'mixed' | undefined)[] = []
   #narrowest: number
   #rowsCount = 0
   /** Until two rows are adjacent, an empty line may be the usual spacing. */
@@ -56,7 +70,7 @@ export class StrayRows {
   #hasGap = false
   #hasNote = false
   /** The previous row, if it was a row of names after a gap. */
-  #names: Sketch | undefined
+  #names: Names | undefined
 
   constructor(table: Table) {
     this.#table = table
@@ -115,7 +129,7 @@ export class StrayRows {
       } else if (this.#isApart && this.#isOtherHeader(row)) {
         return tableEnd(start, row)
       } else {
-        if (this.#isApart && hasOnlyNames(row)) this.#names = row
+        if (this.#isApart && hasOnlyNames(row)) this.#names = { ...row, isBelowNote: this.#hasNote }
         else if (this.#rowsCount < ROWS_MAX) this.#learn(row)
         this.#count()
       }
@@ -138,7 +152,9 @@ export class StrayRows {
   #learn({ cells, width }: Sketch): void {
     this.#narrowest = Math.min(this.#narrowest, width)
     for (const [column, cell] of cells.entries()) {
-      if (!MISSING.test(cell) && this.#kinds[column] !== 'text') this.#kinds[column] = isValue(cell) ? 'value' : 'text'
+      if (MISSING.test(cell)) continue
+      const kind = isValue(cell) ? 'value' : 'text'
+      this.#kinds[column] = (this.#kinds[column] ?? kind) === kind ? kind : 'mixed'
     }
   }
 
@@ -169,32 +185,47 @@ export class StrayRows {
     const isMisplaced = this.#kinds[0] === 'value' && /\p{L}/u.test(first) && /\s|^\D+$/.test(first)
     if (this.#table.columnsNamed === 1) return isApart && (isMisplaced || NOTE.test(first))
     const isNarrow = width < this.#narrowest
-    if (NOTE.test(first)) return isText || isApart || isMisplaced
-    if (isMisplaced && isText) return cells.length === 1 || first.includes(' ')
+    // A row that has all its cells and adjoins the table needs more evidence than its first word.
+    const standsOut = isNarrow || isApart
+    if (NOTE.test(first)) return isMisplaced || (isText ? standsOut : isNarrow && isApart)
+    if (isMisplaced && isText) return standsOut ? cells.length === 1 || first.includes(' ') : THREE_WORDS.test(first)
     if (!isApart) return false
     // A narrow row of names may begin another table.
     return isText ? isNarrow || PHRASE.test(cells.join()) : isNarrow && isMisplaced && cells.some(isValue)
   }
 
   #isOtherHeader(row: Sketch): boolean {
-    const { cells } = row
-    const isLikeHeader = cells.length > 1 && cells[0] !== '' && cells[0] === this.#table.columns[0]
-    return isLikeHeader || (hasOnlyNames(row) && cells.some((_, column) => this.#kinds[column] === 'value'))
+    const { cells, width } = row
+    const { columns } = this.#table
+    const isLikeHeader = cells.length > 1 && cells[0] !== '' && cells[0] === columns[0]
+    if (!isLikeHeader && !hasOnlyNames(row)) return false
+    // A code such as K1A 0B1 may be among numbers.
+    const words = cells.filter((cell, at) => this.#kinds[at] === 'value' && !MISSING.test(cell) && !/\d/.test(cell))
+    const clues = words.length + Number(isLikeHeader)
+    const hasOtherWidth = width < this.#narrowest || cells.length > columns.length
+    return clues > 0 && clues + Number(hasOtherWidth) + Number(this.#hasNote) >= CLUES_MIN
   }
 
   /** Whether the row fits the names above it better than it fits the table. */
-  #isOtherRow({ cells, width }: Sketch, names: Sketch): boolean {
-    if (width !== names.width) return false
+  #isOtherRow({ cells, width }: Sketch, names: Names): boolean {
+    if (width !== names.width || cells.some((cell, column) => cell === names.cells[column])) return false
     const isWhole = this.#kinds.length > 0 && this.#narrowest === this.#table.columnsNamed
-    return (
-      (isWhole && width < this.#narrowest) ||
-      cells.some((cell, column) => this.#kinds[column] === 'text' && isValue(cell))
-    )
+    if ((isWhole && width < this.#narrowest) || names.cells.length > this.#table.columns.length) return true
+    const values = cells.filter((cell, column) => this.#kinds[column] === 'text' && isValue(cell))
+    // A whole number, such as 1984, may be a title or a name.
+    const hasFraction = values.some((cell) => /^\D*\d+[.,]\d+$/.test(cell))
+    return values.length + Number(hasFraction) + Number(names.isBelowNote) >= CLUES_MIN
   }
 }
 
+/** Bare units may be values, as in a table of currencies. So one must be in brackets, or the first column must have none. */
 function isUnits({ cells }: Sketch): boolean {
-  return cells.length > 1 && cells.every((cell) => cell === '' || UNIT.test(cell))
+  const isBracketedUnit = (cell: string): boolean => {
+    const inner = BRACKETED.exec(cell)?.[1] ?? ''
+    return UNIT.test(inner) || SHORT_UNIT.test(inner)
+  }
+  if (cells.length < 2 || !cells.every((cell) => cell === '' || UNIT.test(cell) || BRACKETED.test(cell))) return false
+  return cells.some(isBracketedUnit) || (cells[0] === '' && cells.some((cell) => UNIT.test(cell)))
 }
 
 function hasOnlyNames({ cells }: Sketch): boolean {
@@ -203,8 +234,35 @@ function hasOnlyNames({ cells }: Sketch): boolean {
 }
 
 function tableEnd(position: number, { cells }: Sketch): TableEnd {
-  const reason = `another table begins here, so the rest of the file is not ingested; select it with --skip-lines, or split the file. Its columns: ${cells.join(', ')}`
+  const reason = `another table begins here, so the rest of the file is not ingested; select it with --skip-lines, or keep its rows in this table with --all-rows. Its columns: ${cells.join(', ')}`
   return { position, reason }
+}
+
+/** Whether every line of the last row is rejected, so that the row can be ingested once it is complete. */
+export function isLastRowRejected(
+  bytes: Buffer,
+  spans: Uint32Array,
+  strays: ReadonlyMap<number, string> | undefined,
+  table: Table,
+): boolean {
+  if (bytes.filter((byte) => byte === QUOTE).length % 2 === 0) return strays?.has(spans.at(-2)!) ?? false
+  // After an open quote, the row has been split into its lines, and some of them may have been stored as rows.
+  let isOpen = false
+  for (let at = 0; at < spans.length; at += 2) {
+    if (isUnclosed(bytes.subarray(spans[at], spans[at + 1]), table)) isOpen = true
+    else if (isOpen && !strays?.has(spans[at])) return false
+  }
+  return isOpen
+}
+
+function isUnclosed(row: Buffer, table: Table): boolean {
+  if (!hasOpenQuote(row, table)) return false
+  try {
+    cellsOf(row, 1, table)
+    return false
+  } catch {
+    return true
+  }
 }
 
 /** The positions of the lines of the last row, if it lacks cells. Call it only if `bytes` end the file, and have no final newline. */

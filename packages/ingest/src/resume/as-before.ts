@@ -9,7 +9,7 @@ import { encodingOf, type Input, type Seam } from '../input.js'
 import { RULES } from '../layout.js'
 import { isSameLog } from '../rotation.js'
 import { openBytes } from '../source.js'
-import { endsWithStray } from './counting.js'
+import { endsWithStray, hasRowAfterStray } from './counting.js'
 import type { FileIdentity } from './file-identity.js'
 import { type SourceFile, type SplitSettings, withStricter } from './ingested-files.js'
 import { changed } from './recognition.js'
@@ -49,7 +49,7 @@ export async function knownInput(
 ): Promise<OpenInput> {
   const { format, quote, holeBytes = 0, lenientTo = source.bytes, keepsStrays = true } = source.reading
   const encoding = await encodingFor(opened, source)
-  let input: OpenInput = { ...opened, lenientTo, keepsStrays }
+  let input: OpenInput = { ...opened, lenientTo }
   // After a rename, the extension may suggest a different format.
   const isOther = format !== input.layout.format || holeBytes !== (input.holeBytes ?? 0)
   if (input.refusal || isOther || encodingOf({ encoding }) !== encodingOf(input)) {
@@ -61,9 +61,18 @@ export async function knownInput(
   if (opened.encoding !== undefined && encodingOf(opened) !== encodingOf(input)) {
     input = withNote(input, `the file keeps the encoding ${encoding}, with which it was begun`)
   }
-  input = await inputAsBefore(input, identity, source)
+  const beginsToKeep = input.keepsStrays && !keepsStrays
+  input = await inputAsBefore({ ...input, keepsStrays }, identity, source)
   checkReading(input, source, key)
-  return identity.bytes > source.bytes ? grownInput(input, identity, source) : input
+  if (identity.bytes > source.bytes) input = await grownInput(input, identity, source)
+  if (!beginsToKeep) return input
+  if (await hasRowAfterStray({ ...input, sizeBytes: Math.min(source.bytes, input.sizeBytes!) })) {
+    throw changed(
+      `${source.path} was ingested without the option allRows, and rows between its records were rejected`,
+      'resume without that option, or ingest the file into a new topic',
+    )
+  }
+  return { ...input, keepsStrays: true }
 }
 
 const unopened = ({ refusal: _refusal, ...input }: OpenInput): Input => ({ ...input, sizeBytes: input.fileBytes })

@@ -5,8 +5,7 @@ import { CHUNK_BYTES, type FileCut, type Sink } from '../feed/sink.js'
 import { parseChunk } from '../parse/parse-chunk.js'
 import type { ParsedRecord } from '../parse/parsed-record.js'
 import { ChunkRejects } from '../parse/rejects.js'
-
-const QUOTE = 0x22
+import { isLastRowRejected } from '../parse/stray-rows.js'
 
 const IDLE: Omit<Sink, 'allocate' | 'submit'> = { isStopped: false, isStarved: false, changed: async () => {} }
 
@@ -52,14 +51,27 @@ export async function countRecords(
   return counted
 }
 
-/** Whether the last row of a table is rejected as a stray, for example because it was cut. */
+/** Whether the last row of a table is rejected, for example because it was cut. */
 export async function endsWithStray(input: OpenInput): Promise<boolean> {
   let isStray = false
-  const submit = async ({ cut, strays }: FileCut): Promise<void> => {
-    if (cut.kind === 'refusal' || !strays?.has(cut.spans!.at(-2)!)) isStray = false
-    // After an open quote, some lines of the cut row may have been stored as rows.
-    else isStray = cut.bytes.subarray(0, cut.length).filter((byte) => byte === QUOTE).length % 2 === 0
+  const submit = async ({ cut, strays, table }: FileCut): Promise<void> => {
+    if (cut.kind === 'refusal' || cut.spans === undefined) isStray = false
+    else isStray = isLastRowRejected(Buffer.from(cut.bytes.subarray(0, cut.length)), cut.spans, strays, table!)
   }
   await feed([input], { ...IDLE, allocate: () => new Uint8Array(CHUNK_BYTES), submit }, undefined)
   return isStray
+}
+
+/** Whether a row of a table follows a stray one. If not, keeping the strays only adds records after those that were counted. */
+export async function hasRowAfterStray(input: OpenInput): Promise<boolean> {
+  let [hasStray, hasRow] = [false, false]
+  const submit = async ({ cut, strays }: FileCut): Promise<void> => {
+    if (cut.kind === 'refusal') return
+    for (let at = 0; at < cut.spans!.length; at += 2) {
+      if (strays?.has(cut.spans![at])) hasStray = true
+      else hasRow ||= hasStray
+    }
+  }
+  await feed([input], { ...IDLE, allocate: () => new Uint8Array(CHUNK_BYTES), submit }, undefined)
+  return hasRow
 }
