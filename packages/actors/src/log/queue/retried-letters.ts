@@ -6,6 +6,7 @@ import { LetterRun } from '../groups/admin/redrive.js'
 import type { DeadLetter } from '../groups/dead-letters.js'
 import type { LogRecord } from '../read/batch.js'
 import type { Topic } from '../topic.js'
+import { LetterIndex } from './letter-index.js'
 import { hashOfId } from './service/job-table.js'
 
 type Parts = Topic['parts']
@@ -23,6 +24,7 @@ interface Retry {
 /** One thread's retries of one queue. Those that arrive during a search of the letters share the next one. */
 export class RetriedLetters {
   readonly #queue: Parts
+  readonly #indexes = new Map<string, LetterIndex>()
   #waiting: Retry[] = []
   /** The last search that was requested, and the one that has not begun yet. */
   #last: Promise<unknown> = Promise.resolve()
@@ -68,7 +70,13 @@ export class RetriedLetters {
         const [mark, ends] = byJob.get(letter.offset) ?? []
         return offset < (ends?.get(name)?.ends[partition] ?? 0) && hashOfId(keyText ?? '')[0] === mark
       }
-      await new LetterRun(topic, 'discard', { topic: queue, isChosen }).run().catch((cause) => {
+      const discard = async (): Promise<void> => {
+        const index = this.#indexes.get(name) ?? new LetterIndex(queue)
+        this.#indexes.set(name, index)
+        const ranges = await index.rangesOf(topic, byJob)
+        if (ranges.length > 0) await new LetterRun(topic, 'discard', { topic: queue, isChosen }).run(ranges)
+      }
+      await discard().catch((cause) => {
         if (systemErrorCode(cause) === 'UNKNOWN_TOPIC') return
         const message = `the jobs of queue ${queue} were retried, but their dead letters may still be pending in ${name} (${cause.message}); discard them, or a redrive may run the jobs again`
         throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })

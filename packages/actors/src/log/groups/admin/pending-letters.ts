@@ -194,7 +194,7 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
   }
 }
 
-const offsetCount = (spans: readonly number[]): number =>
+export const offsetCount = (spans: readonly number[]): number =>
   spans.reduce((sum, offset, index) => sum + (index % 2 === 0 ? -offset : offset), 0)
 
 type GroupCount = DeadLetterList['groups'][number]

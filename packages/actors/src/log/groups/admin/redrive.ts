@@ -58,10 +58,12 @@ export class LetterRun {
     this.#origins = how === 'redrive' ? new Origins(topic) : undefined
   }
 
-  async run(): Promise<this> {
+  /** `only` replaces the ranges that the options select. */
+  async run(only?: LetterRange[]): Promise<this> {
     const { signal } = this.#options
     signal?.throwIfAborted()
     this.#plan = await planLetters(this.#topic, this.#options)
+    if (only !== undefined) this.#plan.ranges = only
     const { cursors, ranges } = this.#plan
     // A topic without dead letters was probably named by mistake. Do not create the group there, because its lag would grow forever.
     if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
