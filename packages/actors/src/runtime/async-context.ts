@@ -51,7 +51,7 @@ export function callInNoContext<Self, Argument, Result>(
   argument: Argument,
 ): Result {
   isScopeRestored ??= probeScopes()
-  if (isScopeRestored && !simulation.isRunning()) return emptyContext.runInAsyncScope(method, self, argument)
+  if (isScopeRestored && !simulation.isRunning?.()) return emptyContext.runInAsyncScope(method, self, argument)
   return inNoContext(method.bind(self, argument))
 }
 

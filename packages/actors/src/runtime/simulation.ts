@@ -4,8 +4,8 @@ export const simulation = {
   bind: <Result>(call: () => Result): (() => Result) => call,
   /** Registers cleanup that a real process exit would make unnecessary, such as removing an entry from a module's table. */
   onKill(_release: () => void): void {},
-  /** Whether the caller is in a simulated process. */
-  isRunning: (): boolean => false,
+  /** Whether the caller is in a simulated process. Undefined without the kit, because it is asked for each message. */
+  isRunning: undefined as (() => boolean) | undefined,
   /** A random UUID that follows the seed. */
   uuid: (): string | undefined => undefined,
   /** Like `wait`, but also resolves once nothing is left to do and the test is not moving the clock. */

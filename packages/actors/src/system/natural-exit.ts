@@ -10,7 +10,7 @@ const CHECK_MS = 5
 const transports = new Set<LaneTransport>()
 
 export function watchExit(transport: LaneTransport): void {
-  if (simulation.isRunning()) return
+  if (simulation.isRunning?.()) return
   if (transports.size === 0) process.on('beforeExit', stayForTells)
   transports.add(transport)
 }

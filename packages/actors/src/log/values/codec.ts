@@ -221,7 +221,7 @@ export class EncodedHeaders {
   #bytes: Uint8Array
 
   constructor(headers: Record<string, unknown>) {
-    this.#bytes = packValue(headers, 'unchecked', 'headers')
+    this.#bytes = pack(headers, 'headers')
   }
 
   /** Wraps headers that are already encoded. */
