@@ -17,7 +17,7 @@ import { recordTests } from './records.js'
 import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
 import { securedOperationTests, securedTests } from './secured.js'
-import { stageTests } from './stages.js'
+import { fullOutputTests, stageTests } from './stages.js'
 import { clusterEntityTests, storedEntityTests } from './stored-entities.js'
 import { clusterTopicAdminTests, topicAdminTests } from './topic-admin.js'
 import { tracingTests } from './tracing.js'
@@ -57,6 +57,7 @@ describe('producers and options in the test kit', () => producerTests('test kit'
 describe('queues in the test kit', () => queueTests('test kit'))
 
 describe.each([log, shared, cluster])('a blocked member with a $kind', blockedTests)
+describe.each([log, shared, cluster])('a full output with a $kind', { tags: 'deep' }, fullOutputTests)
 describe('credentials', () => securedTests(secured))
 describe('operations with credentials', { tags: 'deep' }, () => securedOperationTests(secured))
 describe('cluster clients', () => programTests(cluster))

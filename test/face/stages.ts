@@ -27,27 +27,6 @@ export function stageTests(host: Host): void {
     expect([await valuesOf(dead), (await input.describeGroup('threaded')).lag]).toEqual([[7], 0])
   })
 
-  test('closing a stage whose output is full never counts as a crash', { tags: 'deep' }, async () => {
-    const warnings = collectWarnings()
-    const names = ['stalled', 'stalled.out', 'stalled.dead']
-    const walrus = await host.walrus({ produce: names, consume: names, group: ['stalled'] })
-    const input = await walrus.topic<number>('stalled', { codec: 'json' })
-    const out = await walrus.topic<string>('stalled.out', { codec: 'json', bufferBytes: 65_536 })
-    await out.createGroup('stalled')
-    await out.append('x'.repeat(70_000))
-    await until(async () => (await out.stats()).buffer!.fill >= 1)
-    await appendNumbers(input, 0, 3)
-    for (let closes = 0; closes < 4; closes++) {
-      const consumer = input.consumer('stalled')
-      const running = consumer.transform((_, tx) => tx.append(out, 'row'), { deadLetters: 'stalled.dead' })
-      running.catch(() => {})
-      await until(() => consumer.stats().handled > 0)
-      await expect(consumer.close()).rejects.toMatchObject({ code: 'TOPIC_FULL' })
-    }
-    expect(warnings.filter((warning) => warning.includes('crashed'))).toEqual([])
-    expect((await input.describeGroup('stalled')).lag).toBe(3)
-  })
-
   test('a sink continues if another process trims past its position while it starts', async () => {
     const warnings = collectWarnings()
     const rights = { ...uses('overtaken', 'overtaken'), admin: ['overtaken'] }
@@ -92,5 +71,29 @@ export function stageTests(host: Host): void {
       store(...batch)
     }, options)
     expect([rows, (await topic.describeGroup('sunk')).lag]).toEqual([numbers(0, 10), 0])
+  })
+}
+
+/** Each close waits for the full output for some seconds. */
+export function fullOutputTests(host: Host): void {
+  test('closing a stage whose output is full never counts as a crash', async () => {
+    const warnings = collectWarnings()
+    const names = ['stalled', 'stalled.out', 'stalled.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['stalled'] })
+    const input = await walrus.topic<number>('stalled', { codec: 'json' })
+    const out = await walrus.topic<string>('stalled.out', { codec: 'json', bufferBytes: 65_536 })
+    await out.createGroup('stalled')
+    await out.append('x'.repeat(70_000))
+    await until(async () => (await out.stats()).buffer!.fill >= 1)
+    await appendNumbers(input, 0, 3)
+    for (let closes = 0; closes < 4; closes++) {
+      const consumer = input.consumer('stalled')
+      const running = consumer.transform((_, tx) => tx.append(out, 'row'), { deadLetters: 'stalled.dead' })
+      running.catch(() => {})
+      await until(() => consumer.stats().handled > 0)
+      await expect(consumer.close()).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+    }
+    expect(warnings.filter((warning) => warning.includes('crashed'))).toEqual([])
+    expect((await input.describeGroup('stalled')).lag).toBe(3)
   })
 }
