@@ -135,7 +135,7 @@ async function change(
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
   if (superseded > 0)
     stderr.line(
-      `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key; use 'walrus discard'`,
+      `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key; discard them once the other letters are redriven`,
     )
   const [member, did, would] =
     how === 'redrive' ? ['redriven', 'Redrove', 'Would redrive'] : ['discarded', 'Discarded', 'Would discard']
