@@ -3,7 +3,7 @@
 import { defineJournaledActor } from 'walrus-log'
 
 /**
- * @typedef {{ order: number, customer: string, country: string, cents: number }} Order
+ * @typedef {{ order: number, customer: string, country: string, cents: number | null }} Order
  * @typedef {{ invoice: string, customer: string, cents: number }} Invoice
  * @typedef {{ dueCents: number, invoices: number, remindersSent: number }} Account
  * @typedef {{ type: 'billed', cents: number } | { type: 'reminded' }} AccountEvent
@@ -29,7 +29,7 @@ export async function startBilling(walrus) {
   const invoicing = orders.consumer('invoicing', { name: 'invoicer' })
   const invoiced = invoicing.each(
     async ({ value: { order, customer, country, cents } }) => {
-      if (!Number.isInteger(cents)) throw new TypeError(`order ${order} has no amount`)
+      if (cents === null || !Number.isInteger(cents)) throw new TypeError(`order ${order} has no amount`)
       const rate = taxRates.get(country)
       if (rate === undefined) throw new Error(`no tax rate for ${country} in order ${order}`)
       const invoice = { invoice: `INV-${order}`, customer, cents: Math.round(cents * (1 + rate)) }
@@ -64,7 +64,7 @@ export async function startBilling(walrus) {
   let lastOrder = 1000
   return {
     customers,
-    /** @param {string} customer @param {string} country @param {number} cents */
+    /** @param {string} customer @param {string} country @param {number | null} cents */
     order: (customer, country, cents) =>
       orders.append({ order: ++lastOrder, customer, country, cents }, { key: customer }),
     fix() {

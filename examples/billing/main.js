@@ -22,7 +22,7 @@ const analytics = orders.consumer('analytics', { checkpoint: { every: 500 } }).e
 await billing.order(UNLUCKY, 'SE', 12_900)
 for (const customer of [UNLUCKY, 'c12@example.org', 'c31@example.org'])
   for (const cents of [4900, 19_900, 2500]) await billing.order(customer, 'NO', cents)
-for (const customer of ['c18@example.org', 'c44@example.org']) await billing.order(customer, 'DE', Number.NaN)
+for (const customer of ['c18@example.org', 'c44@example.org']) await billing.order(customer, 'DE', null)
 await billing.customers.get(UNLUCKY).ask.expect(0)
 for (let number = 100; number < 120; number++)
   await billing.customers.get(`c${number}@example.org`).ask.expect(number * 3_600_000)

@@ -240,7 +240,7 @@ describe('calls that are not awaited', () => {
     expect(seen).toMatchObject({
       records: numbers(0, 25),
       scheduling: ['created', 'kept', true, 'created'],
-      consuming: [[0, 1], 'done', [1], 'done'],
+      consuming: [[0, 1], 'done', 'rejects INVALID_ARGUMENT', 'done'],
       altering: [{ partitions: 2 }, { partitions: 3 }, 3],
       deleting: ['done', gone, gone, 'bytes', 'done', gone],
     })
@@ -409,7 +409,7 @@ test('entities answer alike, except that their messages are stored where they tr
   class Point {}
   const throughLog = {
     'echo a Buffer': 'Uint8Array',
-    'echo an instance': 'Object',
+    'echo an instance': 'rejects INVALID_ARGUMENT value[1][0]',
     'echo a function': 'rejects INVALID_ARGUMENT value[1][0]',
     'older code': 'done',
   }

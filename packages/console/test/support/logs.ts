@@ -37,7 +37,7 @@ export async function startIncident(walrus: Walrus, atEnd: AtEnd = onTestFinishe
   await billing.order(UNLUCKY, 'SE', 1000)
   await billing.order(PATIENT, 'DE', 1000)
   for (const customer of [UNLUCKY, UNLUCKY, 'c12@example.org']) await billing.order(customer, 'NO', 2000)
-  for (const customer of ['c18@example.org', 'c44@example.org']) await billing.order(customer, 'DE', Number.NaN)
+  for (const customer of ['c18@example.org', 'c44@example.org']) await billing.order(customer, 'DE', null)
   await billing.customers.get(UNLUCKY).ask.expect(0)
   await billing.customers.get(PATIENT).ask.expect(DAY_MS)
   const orders = await walrus.topic('orders')
