@@ -96,6 +96,12 @@ async function besideApplication(keys: DocumentedKeys): Promise<void> {
   await run('group pause lossy late', 'group resume lossy late', 'group reset lossy late --to 2026-01-01')
   await run('group delete lossy late', 'dead-letters orders.dead')
   await run('redrive orders.dead --dry-run', 'discard orders.dead --all --dry-run')
+  const prices = await log.topic('prices', { codec: 'json', cleanup: 'compact' })
+  for (const cents of [1, 2]) await prices.append(cents, { key: 'tea' })
+  await prices
+    .consumer('shop', { follow: false })
+    .each(() => Promise.reject(new Error('no shelf')), { retryMs: [], deadLetters: 'prices.dead' })
+  await run('redrive prices.dead --dry-run')
   await run('entity list customers', `entity get customers ${UNLUCKY}`, 'reminder list customers')
   await run(`reminder run customers ${PATIENT} payment`, `entity delete customers ${PATIENT}`)
   await run('scheduled pause orders yearly', 'scheduled list', 'scheduled resume orders yearly')

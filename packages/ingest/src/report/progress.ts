@@ -18,8 +18,13 @@ export interface IngestProgress {
   bytesTotal: number | null
   /** Time since the phase began. */
   seconds: number
-  /** Set while the run waits for room in a topic with `bufferBytes`. `slowestGroup` is null if the topic has no group. */
-  fullBuffer?: { slowestGroup: string | null } | undefined
+  /** Set while the run waits for room in a topic with `bufferBytes`. */
+  fullBuffer?:
+    | {
+        /** The group that holds up the buffer, or null if the topic has no group. */
+        slowestGroup: string | null
+      }
+    | undefined
 }
 
 /** A file that a run will read. */
