@@ -18,8 +18,9 @@ const offsetsOf = (directory: string): number[] | undefined =>
 /** A closed log whose topic has one record, and no history yet. */
 async function written(options: Pick<TopicOptions, 'partitions' | 'durability'> = {}): Promise<string> {
   const directory = temporaryDirectory()
-  const walrus = await openInlineLog(directory, { durability: 'disk' })
-  await (await walrus.topic('orders', { codec: 'utf8', ...options })).producer({ partition: 0 }).append('first')
+  const walrus = await openInlineLog(directory)
+  const orders = await walrus.topic('orders', { codec: 'utf8', durability: 'disk', ...options })
+  await orders.producer({ partition: 0 }).append('first')
   await walrus.close()
   return directory
 }
