@@ -62,6 +62,11 @@ export class RefusedRecords {
     return this.#refusals.size === 0 && this.#overflow === 0
   }
 
+  /** Whether more records are left than callers are waiting. */
+  get hasDropped(): boolean {
+    return this.#overflow > 0 || this.#refusals.size > this.#waiting + (this.#isClosed ? 0 : this.#flushing)
+  }
+
   /** `earlier` is what `delete` returned for this offer. */
   add(checksum: number, earlier: number): void {
     this.#latest = checksum
@@ -114,8 +119,7 @@ export class RefusedRecords {
     // By the next turn, each caller that `ready` has woken has offered its record again.
     this.#check ??= nextTurn().then(() => {
       this.#check = undefined
-      const excused = this.#waiting + (this.#isClosed ? 0 : this.#flushing)
-      if (this.#overflow === 0 && this.#refusals.size <= excused) return
+      if (!this.hasDropped) return
       const refusals = this.#refusals.values().reduce((sum, count) => sum + count, 0)
       const unanswered = this.#overflow + Math.max(0, refusals - this.#waiting)
       this.#refusals.clear()
