@@ -41,3 +41,26 @@ test("a record that overtakes a letter's copy stays its key's newest", () =>
     })
     expect(await valuesIn(docs)).toEqual(['old', 'new', 'old', 'newer', 'new', 'newer'])
   }))
+
+test("a follow-up with a redriven record's headers reaches reads and all groups", () =>
+  withTestKit(async (kit) => {
+    const orders = await kit.walrus.topic<string>('orders', { codec: 'utf8' })
+    await orders.append('placed', { headers: { trace: 'x' } })
+    const fail = () => Promise.reject(new Error('down'))
+    await kit.until(orders.consumer('billing', { follow: false }).each(fail, { deadLetters: 'dead' }))
+    await kit.until((await kit.walrus.topic('dead')).redrive())
+    const billing = orders.consumer('billing', { follow: false }).each(async ({ value, headers }) => {
+      if (value !== 'placed') return
+      await orders.append('appended', { headers: headers! })
+      await kit.walrus.transaction((tx) => tx.append(orders, 'transacted', { headers: headers! }))
+      await orders.schedule('scheduled', { headers: headers!, afterMs: 86_400_000 })
+    })
+    await kit.until(billing)
+    const values = ['placed', 'appended', 'transacted']
+    expect(await valuesIn(orders)).toEqual(values)
+    const shipped: unknown[] = []
+    const ship = ({ value, headers }: LogRecord<string>) => void shipped.push([value, headers])
+    await kit.until(orders.consumer('shipping', { follow: false }).each(ship))
+    expect(shipped).toEqual(values.map((value) => [value, { trace: 'x' }]))
+    expect((await orders.scheduled()).records.map(({ headers }) => headers)).toEqual([{ trace: 'x' }])
+  }))

@@ -1,6 +1,7 @@
 import { checkOptionNames, invalidOption, shown, type Time, timeMsOf, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
-import { encodeHeaders, encodeKey } from '../values/codec.js'
+import { encodeKey } from '../values/codec.js'
+import { encodeNewHeaders } from '../values/new-headers.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from './producer-options.js'
 import { headersForQueue } from './queue-headers.js'
 
@@ -70,7 +71,7 @@ export function encodeRecordOptions(
   const timestampMs = timestamp === undefined ? undefined : timestampOf(timestamp)
   const level = recordLevel(durability, durabilityMax)
   const keyBytes = encodeKey(key)
-  let headersBytes = encodeHeaders(headers)
+  let headersBytes = encodeNewHeaders(headers)
   if (queue !== undefined && headersBytes !== undefined)
     headersBytes = headersForQueue(headers!, headersBytes, keyBytes, queue)
   given.key = keyBytes

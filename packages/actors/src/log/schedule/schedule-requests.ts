@@ -24,6 +24,7 @@ import { withKeyTextAndValue } from '../common/listed-records.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
+import { encodeNewHeaders } from '../values/new-headers.js'
 import {
   DUE_HEADER,
   type ItemOutcome,
@@ -153,7 +154,7 @@ export class ScheduleRequests implements OpenProducer {
     signal?.throwIfAborted()
     // Copy, because the caller may reuse its buffers immediately.
     const key = copyOf(encodeKey(checked.key))
-    let packed = encodeHeaders(checked.headers)
+    let packed = encodeNewHeaders(checked.headers)
     if (owner === 'queue') packed &&= headersForQueue(checked.headers!, packed, key ?? undefined, name)
     const headers = copyOf(repeat === undefined ? packed : recurringHeaders(packed))
     const encoded = value === null && key !== null ? null : copyOf(CODECS[codec].encode(value, name))

@@ -11,7 +11,7 @@ import type { OwnProducer } from '../../append/own-producer.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { type LogRecord, REDRIVEN_HEADER } from '../../read/batch.js'
-import { encodeHeaders } from '../../values/codec.js'
+import { CopiedHeaders, encodeHeaders } from '../../values/codec.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from '../dead-letters.js'
 import { CompactedOrigins } from './compacted-origins.js'
 import type { AdministeredTopic } from './group-admin.js'
@@ -44,7 +44,7 @@ export class Origins {
         continue
       }
       byGroup.set(`${letter.topic}/${letter.group}`, letter)
-      const headers = { ...own, [REDRIVEN_HEADER]: letter }
+      const headers = CopiedHeaders.of({ ...own, [REDRIVEN_HEADER]: letter })
       appends.push({
         producer,
         append: () => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }),
