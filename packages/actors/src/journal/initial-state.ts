@@ -13,7 +13,7 @@ export function initialStateOf({ initial, snapshot, restore }: AnyOptions, args:
   const copier = new Copier()
   const copy = copier.copy(given)
   if (!copier.hasMetInstance) return copy
-  if (typeof initial === 'function' || restore === undefined) return given
+  if (restore === undefined) return given
   // Only the user's code can build an instance, which may have private fields.
   return restore(snapshot === undefined ? copy : new Copier().copy(snapshot(given)))
 }

@@ -42,3 +42,14 @@ test('an instance is copied through snapshot and restore, and is refused without
     expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'initial' }),
   )
 })
+
+test('an instance that a function returns each time is copied through snapshot and restore', () => {
+  const shared = new Cart(['tea'])
+  const options = {
+    initial: () => shared,
+    snapshot: ({ items }: Cart) => items,
+    restore: (items: string[]) => new Cart(items),
+  }
+  ;(stateOf(options) as Cart).items.push('milk')
+  expect((stateOf(options) as Cart).items).toEqual(['tea'])
+})
