@@ -25,6 +25,14 @@ class Account {
   cents = 500
 }
 
+class Money {
+  readonly #cents: number = 500
+
+  format(): string {
+    return `${this.#cents} cents`
+  }
+}
+
 describe('json', () => {
   test.each(
     Object.entries({
@@ -37,6 +45,14 @@ describe('json', () => {
       'a promise': Promise.resolve(1),
       'a RegExp': /tea/,
       'an ArrayBuffer': new ArrayBuffer(1),
+      'a Uint8Array': Uint8Array.of(1),
+      'an instance with only private fields': new Money(),
+      'an instance of its subclass': new (class Price extends Money {})(),
+      'an instance with only getters': new (class Total {
+        get cents(): number {
+          return 500
+        }
+      })(),
       'an iterator': [1].values(),
       NaN: Number.NaN,
       'a boxed NaN': Object(Number.NaN),
@@ -54,7 +70,14 @@ describe('json', () => {
     const values = [
       { empty: {}, none: null, missing: undefined, method() {}, list: [undefined, -0, 1e21], half: HALF },
       [new Date(0), new URL('https://example.com/'), new Account(), Object('a'), Object(1), Object.create(null)],
-      [Buffer.from('a'), Uint8Array.of(1), Float32Array.of(0.5), JSON.rawJSON('1.10'), JSON.parse('{"__proto__":1}')],
+      [
+        Buffer.from('a'),
+        new (class Ping {})(),
+        new Float32Array(0),
+        Float32Array.of(0.5),
+        JSON.rawJSON('1.10'),
+        JSON.parse('{"__proto__":1}'),
+      ],
       { named: { toJSON: (key: string) => key }, listed: [{ toJSON: (key: string) => key }], gone: { toJSON() {} } },
       { hidden: new Map(), toJSON: () => ({ kept: 1, toJSON: () => 'not called' }) },
       Object.assign(new Error('explained'), { toJSON: () => 'explained' }),
@@ -103,6 +126,10 @@ describe('what would not return equal is refused, with its path,', () => {
     'an instance of a class': ['', new Account()],
     'an instance with toJSON': ['', new URL('https://example.com/')],
     'a subclass of Array': ['', new (class List extends Array {})()],
+    "half an emoji in an error's message": ['.message', new Error(HALF)],
+    "half an emoji in an error's field": ['.path', Object.assign(new Error('no'), { path: HALF })],
+    "a Map as an error's cause": ['.cause', new Error('no', { cause: new Map([[1, 2]]) })],
+    'an instance among the errors of an AggregateError': ['.errors[0]', new AggregateError([new Money()])],
     'a symbol': ['', Symbol('tea')],
   })
 
@@ -119,6 +146,16 @@ describe('what would not return equal is refused, with its path,', () => {
     ])
     expect(() => CODECS.msgpack.encode({ map })).toThrow(refusal('value.map', 'Object.fromEntries'))
     expect(roundTrip('msgpack', withStoredMaps({ map }))).toStrictEqual({ map })
+  })
+
+  test('such as an error that is its own cause, but not what follows an error in a state', () => {
+    const error = new Error('no')
+    expect(roundTrip('msgpack', withStoredMaps([error, new Map([[1, 2]])]))).toMatchObject([
+      { message: 'no' },
+      new Map([[1, 2]]),
+    ])
+    error.cause = error
+    expect(() => CODECS.msgpack.encode({ error })).toThrow(refusal('value.error.cause', 'contains itself'))
   })
 
   test('such as half an emoji in utf8', () => {
@@ -174,7 +211,7 @@ test('values far beyond the limits of size and nesting are refused with little m
       nest(100, (inner) => [inner, inner], 'x'.repeat(100)),
       new Array(2 ** 32 - 1),
       new Array(100_000).fill('x'.repeat(1_000_000)),
-      new Array(100_000).fill(new Uint8Array(1_000_000)),
+      new Array(100_000).fill(Buffer.alloc(1_000_000)),
     ]
     const codeOf = (codec, value) => { try { codec.encode(value) } catch (error) { return error.code } }
     const codes = [CODECS.json, CODECS.msgpack].map((codec) => values.map((value) => codeOf(codec, value)))

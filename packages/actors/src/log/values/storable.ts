@@ -2,7 +2,15 @@
 // encoder then reads the value again, so a getter runs twice.
 
 import { types } from 'node:util'
-import { isError, isPlainObject, NESTING_MAX, RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
+import {
+  errorsOf,
+  fieldsOf,
+  isError,
+  isPlainObject,
+  NESTING_MAX,
+  RECORD_BYTES_MAX,
+  WalrusError,
+} from '@walrus-log/core'
 import { bodyKindOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { describeObject, stepTo } from '../../runtime/messages/naming.js'
@@ -80,7 +88,7 @@ type WithToJson = { toJSON?: unknown }
 
 /** One pass over a value. `levels` is the number of objects and arrays that may still be opened. */
 class Walk {
-  readonly #form: StoredForm
+  #form: StoredForm
   /** A member counts as one byte, and a string or binary data as its length. */
   #bytesLeft = RECORD_BYTES_MAX
   #keys = 0
@@ -124,7 +132,10 @@ class Walk {
     const object = value as object
     if (Array.isArray(object)) return this.#array(object, levels)
     if (object.constructor === Object || isPlainObject(object)) return this.#object(object, levels)
-    if (types.isUint8Array(object)) return this.#bytes(object)
+    if (types.isUint8Array(object))
+      throw new Refusal(
+        "is a Uint8Array, which JSON would store as an object; store toBase64(), or use codec 'msgpack'",
+      )
     if (types.isBoxedPrimitive(object)) return this.member(object.valueOf(), '', levels)
     if (!isLostInJson(object)) return this.#object(object, levels)
     throw new Refusal(`is ${describeObject(object)}, whose content JSON would drop; ${remedyFor(object)}`)
@@ -158,7 +169,7 @@ class Walk {
       case 'ArrayBuffer':
         return this.#bytes(object as ArrayBuffer)
     }
-    if (isError(object)) return object
+    if (isError(object)) return this.#error(object, levels)
     if (ArrayBuffer.isView(object) && bodyKindOf(object) >= 0) return this.#bytes(object)
     if (isOpaque(object)) return this.#refuse(object, opaqueReason(object))
     return this.#refuse(
@@ -167,7 +178,8 @@ class Walk {
     )
   }
 
-  #object(object: object, levels: number): object {
+  /** The object may list the parts of `holder`, an error. */
+  #object(object: object, levels: number, holder: object = object): object {
     if (levels === 0) return this.#refuse(object, TOO_DEEP)
     const members = object as Record<string, unknown>
     const isJson = this.#form === 'json'
@@ -190,11 +202,22 @@ class Walk {
         copy ??= { ...members }
         copy[key] = stored
       } catch (thrown) {
-        throw Refusal.within(thrown, object, stepTo(key))
+        throw Refusal.within(thrown, holder, stepTo(key))
       }
     }
     this.#spend(bytes)
     return copy ?? object
+  }
+
+  /** Checks the parts that are stored of an error. It is never copied, so a `Map` in it is refused even in a state. */
+  #error(error: Error, levels: number): Error {
+    const form = this.#form
+    if (form === 'unchecked' || typeof (error as WithToJson).toJSON === 'function') return error
+    const { name, message, cause } = error
+    this.#form = 'msgpack'
+    this.#object({ ...fieldsOf(error), name, message, cause, errors: errorsOf(error) }, levels, error)
+    this.#form = form
+    return error
   }
 
   #checkKey(key: string): void {
@@ -263,7 +286,30 @@ function shownKey(key: unknown): string {
 function isLostInJson(object: object): boolean {
   if (ArrayBuffer.isView(object)) return types.isDataView(object)
   if (types.isMap(object) || types.isSet(object) || isError(object)) return true
-  return types.isPromise(object) || types.isRegExp(object) || types.isAnyArrayBuffer(object) || isOpaque(object)
+  return (
+    types.isPromise(object) ||
+    types.isRegExp(object) ||
+    types.isAnyArrayBuffer(object) ||
+    isOpaque(object) ||
+    hasOnlyHiddenContent(object)
+  )
+}
+
+/** Whether an instance has no properties, although one of its classes has a getter or uses a private field. */
+function hasOnlyHiddenContent(object: object): boolean {
+  for (const key in object) if (isOwn.call(object, key)) return false
+  // The last prototype is `Object.prototype` of some realm.
+  for (
+    let at = Object.getPrototypeOf(object);
+    at !== null && Object.getPrototypeOf(at) !== null;
+    at = Object.getPrototypeOf(at)
+  ) {
+    if (Object.values(Object.getOwnPropertyDescriptors(at)).some(({ get }) => get !== undefined)) return true
+    // Only a class's source shows its private fields.
+    if (typeof at.constructor === 'function' && Function.prototype.toString.call(at.constructor).includes('this.#'))
+      return true
+  }
+  return false
 }
 
 const PLAIN_DATA = 'store its content as plain data'
