@@ -2,7 +2,8 @@ import { WalrusError } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
 import type { Links } from '#cluster/net/links.js'
-import { joinCluster } from '#cluster/node/membership/joining.js'
+import { announce, joinCluster } from '#cluster/node/membership/joining.js'
+import { starting } from '#cluster/node/membership/local-peer.js'
 import { type RunningCommand, startWalrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { freePorts, NodeProcesses } from './node-processes.js'
@@ -10,7 +11,7 @@ import { freePorts, NodeProcesses } from './node-processes.js'
 test('a joining node reports why it is waiting, and reports again only if the reason changes', async () => {
   const nobody = new WalrusError('NOT_CONNECTED', 'no node answers at b:1; start a node there')
   const leaderless = new WalrusError('ASK_TIMEOUT', 'there is no Raft leader now; retry')
-  const answers = [nobody, nobody, leaderless, leaderless, { cluster: 'c', places: {} }]
+  const answers = [nobody, nobody, leaderless, leaderless, starting(1), { cluster: 'c', places: {} }]
   const join = async (): Promise<unknown> => {
     const answer = answers.shift()
     if (answer instanceof Error) throw answer
@@ -25,7 +26,26 @@ test('a joining node reports why it is waiting, and reports again only if the re
     onWaiting: (reason) => reasons.push(reason),
   })
   expect(joined).toEqual({ cluster: 'c', places: {} })
-  expect(reasons).toEqual(['no node answers at b:1', 'there is no Raft leader now'])
+  expect(reasons).toEqual([
+    'no node answers at b:1',
+    'there is no Raft leader now',
+    expect.stringMatching(/^node 1 is starting \(.*'walrus cluster create'/),
+  ])
+})
+
+test('a founder warns that it serves its own cluster if its peer is absent, but not if that is starting', async () => {
+  const address = { host: 'b', port: 1 }
+  const answers = [starting(2), new WalrusError('NOT_CONNECTED', 'no node answers at b:1; start a node there')]
+  const reasons: string[] = []
+  const node = {
+    machine: thisMachine,
+    settings: { nodeId: 1, join: [address], onEvent: ({ reason }: { reason: string }) => reasons.push(reason) },
+    membership: { identity: { generation: 1 } },
+    peers: { places: { 1: {} } },
+    links: { at: () => ({ places: () => Promise.reject(answers.shift()) }) },
+  }
+  await announce(node as never, address, () => answers.length === 0)
+  expect(reasons).toEqual(['no node answers at b:1, and this node serves a cluster of its own'])
 })
 
 test.each(['a call', 'a pause'])('a node whose start is aborted during %s stops asking to join', async (moment) => {

@@ -22,6 +22,12 @@ const FOUNDING_MS = 1000
 const RETRY_MS = 200
 /** The retry interval for an unanswered announcement. */
 const ANNOUNCE_RETRY_MS = 2000
+/** Nodes that all wait to join each other are starting forever. */
+const NEVER_CREATED =
+  "if the cluster has never run and all nodes have --join, stop one and run 'walrus cluster create' for it"
+
+/** Whether a node has answered, but cannot tell its cluster yet. */
+const isStarting = (error: unknown): boolean => isWalrusError(error) && /^node \d+ is starting$/.test(reasonOf(error))
 
 /** Ensures that the node belongs to a cluster, by joining the one at `join` or founding one. Other nodes reach it at `own`. */
 export async function joinOrFound(
@@ -139,7 +145,7 @@ export async function joinCluster(options: JoiningOptions): Promise<JoinResult> 
       signal?.throwIfAborted()
       // Retry only if no node answers yet or there is no Raft leader.
       if (!isWalrusError(error) || (error.code !== 'ASK_TIMEOUT' && error.code !== 'NOT_CONNECTED')) throw error
-      const reason = reasonOf(error)
+      const reason = isStarting(error) ? `${reasonOf(error)} (${NEVER_CREATED})` : reasonOf(error)
       if (reason !== lastReason) onWaiting(reason)
       lastReason = reason
       await pause(machine, RETRY_MS)
@@ -188,6 +194,8 @@ export async function announce(
     try {
       return peers.learn(await links.at(address).places(places))
     } catch (error) {
+      // It is probably joining this node. If not, a later answer will tell.
+      if (isStarting(error)) continue
       // The check at startup got no answer, so repeat it here. A mismatch is fatal only if this node knows no other member.
       const wrongCluster = wrongClusterError(membership.directory, address, error)
       const isDoubtful = Object.keys(peers.places).length === 1 && join.includes(address)
