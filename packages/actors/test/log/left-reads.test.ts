@@ -65,14 +65,14 @@ test('reads of many partitions reuse their memory', async () => {
   expect(windows()).toBe(16)
 })
 
-test('scans reuse their memory, unless a result refers to it', async () => {
+test('scans with reuseMemory reuse it, unless a result refers to it', async () => {
   const walrus = await openInlineLog(undefined, {}, Walrus)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
   for (const partition of [0, 1]) await topic.producer({ partition }).append(`record ${partition}`)
   type Part = { isReused: boolean; views: Map<string, Uint8Array> }
   const module = new URL('../workers/scan-first.js', import.meta.url)
   const scan = async (partition: number, args: boolean) =>
-    (await walrus.scan<Part>('t', module, { partition, args, threads: 1, reduce: (part) => part }))!
+    (await walrus.scan<Part>('t', module, { partition, args, threads: 1, reuseMemory: true, reduce: (part) => part }))!
   const parts = [await scan(0, false), await scan(0, true), await scan(1, false)]
   expect(parts.map(({ isReused }) => isReused)).toEqual([false, true, false])
   expect(Buffer.from(parts[1].views.get('first')!).toString()).toBe('record 0')

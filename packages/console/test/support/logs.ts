@@ -21,7 +21,7 @@ export async function openLog(atEnd: AtEnd = onTestFinished): Promise<{ walrus: 
 
 export async function valuesIn<Value>(topic: Topic<Value>): Promise<Value[]> {
   const values: Value[] = []
-  for await (const batch of topic.read()) for (const { value } of batch) values.push(value)
+  for await (const batch of topic.read({ redriven: true })) for (const { value } of batch) values.push(value)
   return values
 }
 
