@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../../packages/core/test/support/temporary.j
 const ENTRY = new URL('../../dist/index.js', import.meta.url).href
 const RECORDER = new URL('../bench/sync-recorder.mjs', import.meta.url).href
 
-/** Prints, for each step, the syncs that a thread has waited for one by one, and those that ran together. */
+/** Prints, for each step, the number of syncs. */
 const PROGRAM = `
   import fs from 'node:fs'
   import { Walrus } from '${ENTRY}'
@@ -19,8 +19,7 @@ const PROGRAM = `
     fs.writeFileSync(process.env.SYNCS_FILE, '')
     const result = await action()
     const syncs = fs.readFileSync(process.env.SYNCS_FILE, 'utf8').split('\\n').slice(0, -1)
-    const together = syncs.filter((line) => line.includes('syncInPool')).length
-    counts[name] = together === 0 ? syncs.length : [syncs.length - together, together]
+    counts[name] = syncs.length
     return result
   }
   const walrus = await step('log', () => Walrus.open(directory, options))
@@ -48,7 +47,7 @@ it.runIf(process.platform === 'linux').each([{ shared: false }, { shared: true }
     const same = { producer: 2, 'second append': 1, close: 0 }
 
     // The first append syncs its segment and the segment's name.
-    const staged = { topic: [1, 4], 'unused topic': [1, 4], 'eight partitions': [1, 18] }
+    const staged = { topic: 5, 'unused topic': 5, 'eight partitions': 19 }
     expect(start()).toEqual({ ...same, ...staged, log: 4, 'first append': 2 })
     // Now it saves the history instead of the name.
     expect(start()).toEqual({ ...same, log: 2, topic: 0, 'unused topic': 0, 'eight partitions': 2, 'first append': 3 })

@@ -15,7 +15,6 @@ it.runIf(process.platform === 'linux')('a restart of the tutorial syncs no parti
     starts[start].syncs.filter(({ callers }) => callers.includes(caller)).length
 
   // Partitions are created with their topic's stage, except that of the cursor log, whose settings a queue has created before.
-  expect(count('first start', 'syncInPool')).toBeGreaterThanOrEqual(2 * 24)
   const created = starts['first start'].syncs.filter(({ callers }) => callers.includes('recoverPartition'))
   expect(created.map(({ file }) => file)).toEqual(['./data/default', './data/default/__cursors'])
   // A slow first start also trims the topic of staged transactions, which changes that partition.

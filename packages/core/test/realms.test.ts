@@ -40,6 +40,7 @@ test('the library uses realm-dependent checks only as fast paths before realm-in
   })
   expect(found.sort()).toEqual([
     'actors/log/values/msgpack.ts',
+    'actors/runtime/transfer.ts',
     'actors/system/transport/message-encoder.ts',
     'core/is-error.ts',
     'core/realms.ts',

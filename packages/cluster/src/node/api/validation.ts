@@ -1,5 +1,6 @@
 // The checks that a node makes before it stores anything, because clients in other languages lack the library's checks.
 
+import { types } from 'node:util'
 import { isJsonTooDeep } from '@walrus-log/actors/internal/log/record-parts.js'
 import {
   BATCH_HEADER_BYTES,
@@ -88,10 +89,9 @@ export function checkPut(catalog: Catalog, topic: string, payload: Uint8Array): 
 }
 
 function isDeeperThan(value: unknown, levels: number): boolean {
-  if (!Array.isArray(value) && !(value instanceof Map) && !(value instanceof Set)) return false
+  if (!Array.isArray(value) && !types.isMap(value) && !types.isSet(value)) return false
   if (levels === 0) return true
-  for (const member of value instanceof Map ? [...value].flat() : value)
-    if (isDeeperThan(member, levels - 1)) return true
+  for (const member of types.isMap(value) ? [...value].flat() : value) if (isDeeperThan(member, levels - 1)) return true
   return false
 }
 
