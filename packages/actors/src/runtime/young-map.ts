@@ -10,7 +10,8 @@ const DELETIONS_PER_ENTRY = 4
  */
 export class YoungMap<Key, Value> {
   #map = new Map<Key, Value>()
-  #deletions = 0
+  /** The first `set` makes a copy. V8 would otherwise take `#map` for a constant, and discard the callers' compiled code at the first one. */
+  #deletions = 2 * DELETIONS_MIN
 
   get size(): number {
     return this.#map.size
