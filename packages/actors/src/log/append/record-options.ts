@@ -1,7 +1,7 @@
 import { checkOptionNames, invalidOption, shown, type Time, timeMsOf, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../common/durability.js'
 import { encodeKey } from '../values/codec.js'
-import { encodeNewHeaders } from '../values/new-headers.js'
+import { encodeNewHeaders } from './new-headers.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from './producer-options.js'
 import { headersForQueue } from './queue-headers.js'
 

@@ -24,7 +24,7 @@ import { withKeyTextAndValue } from '../common/listed-records.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
-import { encodeNewHeaders } from '../values/new-headers.js'
+import { encodeNewHeaders } from '../append/new-headers.js'
 import {
   DUE_HEADER,
   type ItemOutcome,

@@ -1,5 +1,5 @@
 import { REDRIVEN_HEADER } from '../common/redrive.js'
-import { encodeHeaders } from './codec.js'
+import { encodeHeaders } from '../values/codec.js'
 
 /**
  * Encodes the headers of a new record, which a handler may have taken from a redriven one. `REDRIVEN_HEADER` is left out, because it would
