@@ -26,6 +26,17 @@ describe('one node', () => {
     await other.destroy()
   })
 
+  procedure([], 'nodes that wait to join each other advise creating the cluster', async ({ site }) => {
+    const other = new Nodes(site, PLAIN)
+    for (const id of [1, 2]) await other.spawn(id, serveLine(id).replace(/--data-dir \S+/, `--data-dir waiting${id}`))
+    const create = advice('cluster/node/membership/joining.ts', 'cluster create', await logged(other, 'never run'))
+    await other.kill(1)
+    await site.run(`${create} --data-dir waiting1`)
+    await other.start(1)
+    await until('both nodes are members', async () => (await other.status()).nodes.length === 2)
+    await other.destroy()
+  })
+
   procedure([], "a backup in a node's place is restored or adopted", async (nodes) => {
     const { site } = nodes
     await nodes.run('walrus backup copy')

@@ -2,6 +2,7 @@
 
 import { createHook } from 'node:async_hooks'
 import { expect, onTestFinished, test } from 'vitest'
+import type { ActorDefinition } from '#actors/index.js'
 import { openLog, readValues, runProcess, temporaryDirectory } from './fixture.js'
 
 test.skipIf(process.platform === 'win32')(
@@ -45,7 +46,8 @@ test.each(['this', 'another'])('the records that an actor dropped in %s thread a
   onTestFinished(() => void process.off('warning', note))
   const walrus = await openLog()
   const url = new URL('../workers/log-dropping-actor.js', import.meta.url)
-  const actor = await walrus.spawn<{ load(): void }>(thread === 'this' ? (await import(url.href)).default : url)
+  const module = thread === 'this' ? (await import(url.href)).default : url
+  const actor = await walrus.spawn<{ default: ActorDefinition<{ load(): void }, undefined> }>(module)
   await actor.ask.load()
   await walrus.stop(actor)
   await expect.poll(() => warned).toEqual([expect.stringContaining('false 2 times for topic trips')])

@@ -77,7 +77,7 @@ const calls: Record<string, (unset: object) => unknown> = {
   MailboxOptions: (unset) => logOf().spawn(echo, { mailbox: unset }),
   SupervisionOptions: (unset) => logOf().spawn(echo, { supervision: unset }),
   AskOptions: async (unset) => (await logOf().spawn(echo)).ask.with(unset).echo('a'),
-  DropOptions: async (unset) => (await logOf().spawn(echo)).tell.with(unset).echo('a'),
+  DropOptions: async (unset) => (await entities({})).get('a').tell.with(unset).onRecords(),
   ActorAskOptions: async (unset) => (await logOf().spawn(echo)).ask.with(unset).echo('a'),
   WatchOptions: async (unset) => {
     const ref = await logOf().spawn(echo)
