@@ -77,7 +77,7 @@ test('the commands find and repair a missing invoice while the application runs'
   expect(await pending()).toBe(0)
 
   const lineCount = async (flags: string) => (await text(`read orders ${flags}`)).split('\n').length - 1
-  expect([await lineCount(`--key ${UNLUCKY}`), await lineCount(`--key ${UNLUCKY} --no-redriven`)]).toEqual([5, 3])
+  expect([await lineCount(`--key ${UNLUCKY} --redriven`), await lineCount(`--key ${UNLUCKY}`)]).toEqual([5, 3])
 
   const entity = { dir, topic: 'customers', key: PATIENT }
   expect(await json(`reminder run customers ${PATIENT} payment`)).toEqual({ ...entity, name: 'payment', isDue: true })

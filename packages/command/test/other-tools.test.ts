@@ -29,6 +29,9 @@ async function startNode() {
 describe('--cluster with a list', () => {
   it('sends each request once, to the first node that answers', async () => {
     const [first, second] = [await serve(), await serve()]
+    const membership = { configs: [[1, 2]], nodes: { 1: { addr: '127.0.0.1:6001' }, 2: { addr: '127.0.0.1:6002' } } }
+    const metrics = { ...(await first.handler.metrics()), membership_config: { membership } }
+    for (const { handler } of [first, second]) handler.metrics = async () => metrics
     const list = [await takenPort(), first.server.port, second.server.port].map((port) => `127.0.0.1:${port}`)
     for (const words of ['register t', 'put t a', 'get t', 'state t', 'metrics']) {
       expect(await walrus([...words.split(' '), '--cluster', list.join(',')])).toMatchObject({ code: 0, stderr: '' })
@@ -39,7 +42,9 @@ describe('--cluster with a list', () => {
   })
 
   it('is accepted by the cluster subcommands', async () => {
-    const list = `127.0.0.1:${await takenPort()},${(await startNode()).addresses.client}`
+    const { client } = (await startNode()).addresses
+    // A node that is alone in its cluster counts only if a second address leads to it.
+    const list = `127.0.0.1:${await takenPort()},${client},${client.replace('127.0.0.1', 'localhost')}`
     const run = (words: string) => walrus([...words.split(' '), '--cluster', list])
     expect((await run('cluster drain 1 --undo')).code).toBe(0)
     expect((await run('cluster remove 7')).stderr).toMatch(/node 7/)

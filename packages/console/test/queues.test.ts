@@ -357,6 +357,8 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(attention, /forgotten has no worker\s+1 job is waiting, for up to 24 h/)
     await attention.getByRole('link', { name: '1 failed job in reports' }).click()
     await shows(page, new RegExp(`Failed jobs.*Oldest running job\\s+running.*process ${process.pid}`, 's'))
+    await visit(page, 'letters?topic=reports.dead')
+    await page.getByRole('link', { name: 'workers' }).click()
     await row(page, 'Failed jobs', 'failed').getByRole('link', { name: 'failed' }).click()
     await shows(page.getByRole('region', { name: 'Stack' }), /no <b>paper<\/b>\\u001b\[2J\n +at /)
     await act(page, 'Retry', 'will run again', 'The job is waiting again.')
@@ -375,9 +377,9 @@ describe.skipIf(!hasChromium)('the page', () => {
     await act(page, 'Resume', 'start its waiting jobs again', 'The queue is resumed.')
     expect(await queue.result('failed')).toBe('printed')
 
-    await visit(page, 'letters?topic=reports.dead')
-    await page.getByRole('link', { name: 'workers' }).click()
+    await visit(page, 'queue?topic=reports&state=failed')
     await shows(page, 'No job is failed.')
+    expect((await (await walrus.topic('reports.dead')).deadLetters()).pending).toBe(0)
   })
 
   test('pages through failed jobs, filters them by tenant, removes one, and retries a group and the rest', async () => {

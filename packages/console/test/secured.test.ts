@@ -6,6 +6,7 @@ import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, defineJournaledActor, listenConsole } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
+import type { Topic as OwnTopic } from '../../actors/dist/log/topic.js'
 import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { walrus as runWalrus, startWalrus } from '../../command/test/support/walrus-command.js'
@@ -182,7 +183,7 @@ test('the overview shows the messages that wait for entities, and the process th
   const inbox = await walrus.topic('stalled.inbox', { create: false })
   // Like a process that hangs, this member keeps its partitions and commits nothing.
   await using hung = inbox.consumer('entities', { checkpoint: 'manual' })
-  const producer = inbox.producer({ partition: 1 })
+  const producer = (inbox as unknown as OwnTopic<number>).producerAsTopicOwner({ partition: 1 })
   for (let n = 0; n < 3; n++) await producer.append(n, { timestamp: Date.now() - DAY_MS })
   await hung.read(1)
   await using server = await listenConsole(walrus)
