@@ -450,7 +450,7 @@ test('a node is ready again once a replica that failed to start has started', as
   const world = await worldOf('-')
   await sceneOf(world, 1)
   const [node] = world.nodes
-  const open = vi.spyOn(TopicStore.prototype, 'open').mockImplementation(() => {
+  const open = vi.spyOn(TopicStore.prototype, 'follow').mockImplementation(() => {
     throw Object.assign(new Error('the disk is full'), { code: 'ENOSPC' })
   })
   onTestFinished(() => open.mockRestore())

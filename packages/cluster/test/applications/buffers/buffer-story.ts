@@ -27,7 +27,7 @@ interface Value {
 }
 
 async function join(topic: Topic<Value>, group: string): Promise<void> {
-  await using consumer = topic.consumer(group, { checkpoint: 'manual' })
+  await using consumer = topic.consumer(group, { checkpoint: 'manual', from: 'start' })
   await consumer.read(1)
 }
 
