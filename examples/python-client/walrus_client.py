@@ -149,7 +149,8 @@ class Cluster:
         lone = set()
         for address in dict.fromkeys(self._seeds):
             with contextlib.suppress(OSError), contextlib.closing(Connection(address, self._tls, self._token)) as connection:
-                if len(connection.call("nodes")) > 1 or connection.cluster_id in lone:
+                nodes = connection.call("nodes")
+                if len(nodes) > 1 or any(node.get("isLast") for node in nodes) or connection.cluster_id in lone:
                     return connection.cluster_id
                 lone.add(connection.cluster_id)
         raise ConnectionError("no node answers, or only one that is in no cluster with the other addresses")

@@ -30,3 +30,17 @@ test('a node that cluster create has prepared starts despite --join, and is used
   }
   expect(await create()).toMatchObject({ code: 2, stderr: expect.stringContaining('already belongs to a cluster') })
 })
+
+test('the last node of a cluster is used, although the addresses of the removed ones are silent', async () => {
+  const options = { raftPort: 0, clientPort: 0, threads: 1, onLog() {} }
+  await using last = await Cluster.join({ ...options, dataDir: temporaryDirectory() })
+  const { client, raft } = last.addresses
+  {
+    await using _other = await Cluster.join({ ...options, dataDir: temporaryDirectory(), nodeId: 2, join: [raft] })
+    expect(await walrus(['cluster', 'remove', '2', '--cluster', client])).toMatchObject({ code: 0 })
+  }
+  const addresses = [`127.0.0.1:${await reservePort()}`, client]
+  expect(await walrus(['register', 'trips', '--cluster', addresses.join()])).toMatchObject({ code: 0, stderr: '' })
+  await using connected = await Cluster.connect(addresses)
+  expect(await connected.topics()).toMatchObject([{ name: 'trips' }])
+})

@@ -212,7 +212,7 @@ export class NodeConnections {
   #accepts(seed: Address, nodes: readonly KnownNode[]): boolean {
     if (this.#choice === undefined) return true
     const greeting = this.#greeting!
-    if (!this.#choice.accepts(seed, greeting.cluster, nodes.length)) return false
+    if (!nodes[0]?.isLast && !this.#choice.accepts(seed, greeting.cluster, nodes.length)) return false
     this.#choice = undefined
     return this.#identity.check(greeting, seed) === undefined
   }

@@ -152,7 +152,8 @@ export const PRUNED_KEY = 'settings/pruned'
 export const SECURITY_KEY = 'settings/security'
 export const STORE_KEY = 'settings/store'
 export const storedKey = (partition: string): string => `stored/${partition}`
-export const nodeKey = (node: number): string => `node/${node}`
+const NODE_PREFIX = 'node/'
+export const nodeKey = (node: number): string => `${NODE_PREFIX}${node}`
 export const topicKey = (topic: string): string => `topic/${topic}`
 /** The register that reserves a topic's name, so that two names that differ only in case cannot be created at the same time. */
 export const nameKey = (topic: string): string => `name/${topic.toLowerCase()}`
@@ -221,6 +222,13 @@ export class Catalog {
       ...(this.isPruned ? ['pruning' satisfies Feature] : []),
     ])
     return this.#features
+  }
+
+  /** Whether the cluster has shrunk to one node. A cluster that an empty node has just founded never had another. */
+  get hasShrunkToOne(): boolean {
+    if (this.nodes.size !== 1) return false
+    const [own] = this.nodes.keys()
+    return Iterator.from(this.#registers.everSet()).some((key) => key.startsWith(NODE_PREFIX) && key !== nodeKey(own))
   }
 
   /** Whether the node was once a member, and has been removed. */

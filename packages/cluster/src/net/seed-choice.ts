@@ -5,7 +5,7 @@ import type { Address } from './wire/messages.js'
 /**
  * Decides which of a client's addresses leads to its cluster. A node that is alone in its cluster may have founded it on an empty disk,
  * while the real cluster is down, and records that it acknowledged would never reach that cluster. So the client uses such a node only if
- * another of its addresses leads there too, or if none can.
+ * another of its addresses leads there too, or if none can. A node whose peers have all been removed says so, and needs no such check.
  *
  * The members' addresses are no evidence, because the client may reach the nodes under other names.
  */

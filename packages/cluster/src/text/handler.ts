@@ -55,4 +55,6 @@ export interface NodeMetrics {
   membership_config: { membership: { configs: number[][]; nodes: Record<number, { addr: string }> } }
   /** The Raft log index that each member has reached, including the leader. */
   replication: Record<number, { index: number }>
+  /** All other nodes of the cluster have been removed. */
+  is_last?: true
 }

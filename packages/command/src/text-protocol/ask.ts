@@ -123,10 +123,11 @@ export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> 
   let lone: { cluster: Address; members: string } | undefined
   for (const cluster of options.cluster) {
     try {
-      const { nodes } = (JSON.parse(await probe({ ...options, cluster })) as NodeMetrics).membership_config.membership
+      const metrics = JSON.parse(await probe({ ...options, cluster })) as NodeMetrics
+      const { nodes } = metrics.membership_config.membership
       // The text protocol has no cluster id, so the members' Raft addresses stand for it.
       const members = JSON.stringify(nodes)
-      if (choice.accepts(cluster, members, Object.keys(nodes).length)) return { ...options, cluster }
+      if (metrics.is_last || choice.accepts(cluster, members, Object.keys(nodes).length)) return { ...options, cluster }
       if (Object.keys(nodes).length === 1) lone = { cluster, members }
       else reasons.push(`${nameOf(cluster)} is starting`)
     } catch (error) {

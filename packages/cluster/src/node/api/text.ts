@@ -198,6 +198,7 @@ export class TextApi implements TextHandler, Part {
         },
       },
       replication: Object.fromEntries(matches.map(([member, index]) => [member, { index }])),
+      ...(this.#options.catalog.hasShrunkToOne && { is_last: true }),
     }
   }
 
