@@ -59,7 +59,8 @@ onClusters((procedure) => {
       expect(tooHigh.stderr).toContain(`now ends at ${end}`)
       const [preview, printed, outcome] = await rescuePartition(nodes, 'trips', 0)
       expect(preview).toContain(`ends at offset ${end}`)
-      expect((await nodes.run(printed, 2)).stderr).toContain('needs no rescue')
+      // Until the new leader serves, the refusal is to check again.
+      await expect.poll(async () => (await nodes.run(printed, 2)).stderr).toContain('needs no rescue')
       for (const { name, partitions } of stuck.filter(({ name }) => !['__cursors', 'trips'].includes(name)))
         for (const { partition } of partitions) await rescuePartition(nodes, name, partition)
 
