@@ -5,9 +5,11 @@
 // (nodejs/node#61967). This file can go once Node has V8's fix.
 
 /** The young generation must fill up before this many bytes of buffers have been allocated. */
-const PERIOD_BYTES = 32 * 1024 * 1024
-/** It is topped up after this many. */
-const STEP_BYTES = PERIOD_BYTES / 16
+const PERIOD_BYTES_MAX = 32 * 1024 * 1024
+/** The period is at most this share of the heap. After its first major collection, a heap of 11 MiB starts the next at 12 MiB of buffers. */
+const PERIOD_SHARE_OF_HEAP = 0.4
+/** The young generation is topped up after this many bytes. */
+const STEP_BYTES = PERIOD_BYTES_MAX / 16
 /** V8 is asked for the size of all buffers after this many bytes of noted copies. Sockets and libraries make several more for each. */
 const CHECK_BYTES = STEP_BYTES / 4
 /** An array of this length takes 32 KiB, which is small enough for the young generation's ordinary space. */
@@ -29,14 +31,15 @@ function maybeFillYoungGeneration(): void {
   copiedBytes = 0
   if ('bun' in process.versions) return
   const v8 = process.getBuiltinModule('node:v8')
-  const bufferBytes = v8.getHeapStatistics().external_memory
+  const { external_memory: bufferBytes, used_heap_size: heapBytes } = v8.getHeapStatistics()
   last.bufferBytes = Math.min(last.bufferBytes, bufferBytes)
   const newBytes = bufferBytes - last.bufferBytes
   if (newBytes < STEP_BYTES) return
   const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
   if (young === undefined) return
   const { space_used_size: usedBytes, space_available_size: freeBytes } = young
-  const dueBytes = Math.min(newBytes / PERIOD_BYTES, 1) * (usedBytes + freeBytes)
+  const periodBytes = Math.min(PERIOD_BYTES_MAX, PERIOD_SHARE_OF_HEAP * heapBytes)
+  const dueBytes = Math.min(newBytes / periodBytes, 1) * (usedBytes + freeBytes)
   // If less is used than after the last step, a collection has emptied the generation since.
   const grownBytes = usedBytes < last.youngBytes ? usedBytes : usedBytes - last.youngBytes
   last.bufferBytes = bufferBytes
