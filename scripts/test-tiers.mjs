@@ -114,7 +114,7 @@ export const UNSLICED = [
   ...below('test', 'face release-data released/upgrade'),
   ...below('test/runbook', 'advice-nodes advice-outages backups disks full-cursors full-topic host nodes rescue'),
   ...below('test/runbook', 'full-queue secrets store'),
-  ...below(`${ACTORS}/queue`, 'decode-cost read-cost saves'),
+  ...below(ACTORS, 'log/many-cores queue/decode-cost queue/read-cost queue/saves'),
   ...below(COMMAND, 'object-store soak'),
 ]
 
