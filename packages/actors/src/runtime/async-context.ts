@@ -32,16 +32,23 @@ export function inNoContext<Result>(call: () => Result): Result {
   return emptyContext.runInAsyncScope(newContext).runInAsyncScope(simulation.bind(call))
 }
 
-/** Whether a resource forgets an `enterWith` when its scope ends, as it does without `--no-async-context-frame`. */
-let isScopeRestored: boolean | undefined
+/** Node's class for the stores of a context. It reads and replaces the current ones several times faster than a resource's scope does. */
+interface Frames {
+  current(): unknown
+  set(frame: unknown): void
+}
 
-function probeScopes(): boolean {
+/** Null under `--no-async-context-frame`, and in other runtimes. */
+let frames: Frames | null | undefined
+
+function findFrames(): Frames | null {
   const storage = new AsyncLocalStorage<true>()
-  const resource = newContext()
-  resource.runInAsyncScope(() => storage.enterWith(true))
-  const isRestored = resource.runInAsyncScope(() => storage.getStore()) === undefined
+  const resource = inNoContext(() => storage.run(true, newContext))
   storage.disable()
-  return isRestored
+  const found = Object.getOwnPropertySymbols(resource)
+    .map((symbol): Partial<Frames> | undefined => Reflect.get(resource, symbol)?.constructor)
+    .find((candidate) => typeof candidate?.current === 'function' && typeof candidate.set === 'function')
+  return (found as Frames | undefined) ?? null
 }
 
 /** Like `inNoContext`, for a call per message: it normally allocates nothing. */
@@ -50,9 +57,15 @@ export function callInNoContext<Self, Argument, Result>(
   self: Self,
   argument: Argument,
 ): Result {
-  isScopeRestored ??= probeScopes()
-  if (isScopeRestored && !simulation.isRunning?.()) return emptyContext.runInAsyncScope(method, self, argument)
-  return inNoContext(method.bind(self, argument))
+  if (frames === undefined) frames = findFrames()
+  if (frames === null || simulation.isRunning?.()) return inNoContext(method.bind(self, argument))
+  const outer = frames.current()
+  frames.set(undefined)
+  try {
+    return method.call(self, argument)
+  } finally {
+    frames.set(outer)
+  }
 }
 
 /** Calls the user's listener. If it throws, the error is rethrown in a microtask so that the caller is not interrupted. */
