@@ -12,9 +12,19 @@ type ThreadKind = 'writer' | 'sync' | 'forwarder'
 export const writerThread = (kind: 'writer' | 'sync', name: string, needsNew?: boolean): LentThread =>
   lendThread(entryUrl(kind === 'writer' ? 'segment-writer' : 'sync'), name, needsNew)
 
+/**
+ * V8 runs a thread's first major collection when its young generation grows beyond this, however little garbage the old one has. A
+ * forwarding thread's objects die young, so it gains nothing from a larger one.
+ */
+const FORWARDER_LIMITS = { maxYoungGenerationSizeMb: 12 }
+
 /** The thread loads the destination's module while it waits for its data. */
 export const forwardingThread = (writer: number, module: string): LentThread =>
-  startThread(entryUrl('forwarding'), { name: `walrus-forwarder-${writer}`, data: module })
+  startThread(entryUrl('forwarding'), {
+    name: `walrus-forwarder-${writer}`,
+    data: module,
+    resourceLimits: FORWARDER_LIMITS,
+  })
 
 /**
  * The threads of a log's first segment writer, or a shared log's forwarding thread. They start before the opening thread has loaded the
