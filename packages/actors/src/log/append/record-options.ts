@@ -71,7 +71,7 @@ export function encodeRecordOptions(
   const timestampMs = timestamp === undefined ? undefined : timestampOf(timestamp)
   const level = recordLevel(durability, durabilityMax)
   const keyBytes = encodeKey(key)
-  let headersBytes = encodeNewHeaders(headers)
+  let headersBytes = headers === undefined ? undefined : encodeNewHeaders(headers)
   if (queue !== undefined && headersBytes !== undefined)
     headersBytes = headersForQueue(headers!, headersBytes, keyBytes, queue)
   given.key = keyBytes
