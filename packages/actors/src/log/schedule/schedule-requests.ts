@@ -15,6 +15,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { queueMicrotask } from '../../runtime/timers.js'
+import { encodeNewHeaders } from '../append/new-headers.js'
 import { headersForQueue } from '../append/queue-headers.js'
 import type { LogClient, OpenProducer } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
@@ -24,7 +25,6 @@ import { withKeyTextAndValue } from '../common/listed-records.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
 import { unpack } from '../values/msgpack.js'
-import { encodeNewHeaders } from '../append/new-headers.js'
 import {
   DUE_HEADER,
   type ItemOutcome,
