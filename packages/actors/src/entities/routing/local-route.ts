@@ -111,7 +111,7 @@ export class LocalRoute extends EntityRoute {
   ): EntityCall {
     const call = new LocalCall(this, replyTo)
     // Check the arguments now, so that one that cannot be sent fails only this call and not its whole batch.
-    const isOwn = ownBytes !== undefined && areAllPlain(given)
+    const isOwn = ownBytes !== undefined && areAllPlain(given, 0, true)
     const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given, 'entity') : undefined
     call.method = method
