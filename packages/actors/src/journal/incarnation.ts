@@ -2,7 +2,7 @@
 // immediately, and delays each answer until all events up to that command are durable.
 
 import { WalrusError } from '@walrus-log/core'
-import { callInNoContext } from '../runtime/async-context.js'
+import { applyWithStore, callInNoContext, isContextEmpty } from '../runtime/async-context.js'
 import { type DurableState, WHEN_DURABLE } from '../runtime/scope.js'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
 import { DeferredAnswer } from '../system/kernel/deferred-answer.js'
@@ -164,7 +164,7 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
     // Turn tracing on, so that events persisted after an `await` can be attributed to their message.
     if (cause !== undefined || command !== undefined) tracing.isOn = true
     return tracing.isOn
-      ? traces.run({ incarnation: this, cause, command }, Reflect.apply, code, self, args)
+      ? applyWithStore(traces, { incarnation: this, cause, command }, code, self, args)
       : code.apply(self, args)
   }
 
@@ -392,7 +392,7 @@ class Persisting implements Waiter<unknown> {
 
   /** One acknowledgement releases many commands, and has the async context of one of them. */
   release(state: unknown): void {
-    if (this.call === undefined) this.#release(state)
+    if (this.call === undefined || isContextEmpty()) this.#release(state)
     else callInNoContext(this.#release, this, state)
   }
 

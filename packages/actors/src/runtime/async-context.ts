@@ -51,6 +51,9 @@ function findFrames(): Frames | null {
   return (found as Frames | undefined) ?? null
 }
 
+/** True only if no store is set. The hottest callers ask this first, because a direct call is cheaper than `callInNoContext`. */
+export const isContextEmpty = (): boolean => frames !== undefined && frames !== null && frames.current() === undefined
+
 /** Like `inNoContext`, for a call per message: it normally allocates nothing. */
 export function callInNoContext<Self, Argument, Result>(
   method: (this: Self, argument: Argument) => Result,
@@ -63,6 +66,25 @@ export function callInNoContext<Self, Argument, Result>(
   frames.set(undefined)
   try {
     return method.call(self, argument)
+  } finally {
+    frames.set(outer)
+  }
+}
+
+/** Like `storage.run`, which copies all stores a second time to restore them. */
+export function applyWithStore<Store>(
+  storage: AsyncLocalStorage<Store>,
+  store: Store,
+  code: (...args: never[]) => unknown,
+  self: unknown,
+  args: unknown[],
+): unknown {
+  if (frames === undefined) frames = findFrames()
+  if (frames === null) return storage.run(store, Reflect.apply, code, self, args)
+  const outer = frames.current()
+  storage.enterWith(store)
+  try {
+    return Reflect.apply(code, self, args)
   } finally {
     frames.set(outer)
   }
