@@ -94,8 +94,7 @@ export function checkOptionNames(options: unknown, known: readonly string[], cal
   if (!isObject(options)) throw invalidOption(field, 'an object', options, call)
   let error: WalrusError | undefined
   try {
-    // Asking for the prototype costs a call into V8's runtime.
-    if (options.constructor !== Object && !isPlainObject(options)) error = notPlain(field, options, call)
+    if (!isPlainObject(options)) error = notPlain(field, options, call)
     for (const name in options) {
       // Skip names that were added to `Object.prototype`.
       if (known.includes(name) || (name in Object.prototype && !Object.hasOwn(options, name))) continue
