@@ -43,7 +43,10 @@ let frames: Frames | null | undefined
 
 function findFrames(): Frames | null {
   const storage = new AsyncLocalStorage<true>()
-  const resource = inNoContext(() => storage.run(true, newContext))
+  const resource = inNoContext(() => {
+    storage.enterWith(true)
+    return newContext()
+  })
   storage.disable()
   const found = Object.getOwnPropertySymbols(resource)
     .map((symbol): Partial<Frames> | undefined => Reflect.get(resource, symbol)?.constructor)
