@@ -156,11 +156,11 @@ test('a consumer keeps its partitions and its cursor through a takeover', async 
   expect((await topic.stats()).groups).toMatchObject([{ group: 'g', members: 1, lag: 0 }])
 })
 
-test("a topic gets the strongest default durability, and each process sees the others' changes and the owner's statistics", async () => {
+test("each process has its own default durability, and sees the others' changes and the owner's statistics", async () => {
   const directory = temporaryDirectory()
   const [owner, other] = [await openShared(directory), await openShared(directory, { durability: 'os' })]
   const topic = await other.topic('t', JSON_VALUES)
-  expect(topic.config.durability).toBe('disk')
+  expect(topic.config.durability).toBe('os')
   await topic.append(1)
   await until(() => other.stats().records === 1)
   const theirs = await owner.topic('t')
