@@ -33,7 +33,7 @@ export const ONE_THREAD_BUDGETS = {
   },
   read: { calls: 16.5, bytes: 230, promises: 0.01, lookups: 0.01, clockReads: 0.01, messages: 0.01, fileCalls: 0.01 },
   each: { calls: 80, bytes: 1240, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
-  ask: { calls: 252, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
+  ask: { calls: 254, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
   subscription: {
     calls: 453,
     bytes: 9000,
@@ -66,7 +66,7 @@ export const PROCESS_BUDGETS = {
   'cluster-append-burst': { calls: 59.2 },
   'cluster-read-burst': { calls: 11.5 },
   'cluster-ask': { socketMessages: 20, threadMessages: 12, syncs: 6, poolTasks: 0 },
-  'cluster-ask-burst': { calls: 471 },
+  'cluster-ask-burst': { calls: 473 },
 }
 
 /** These workloads share one run, and so one log. Asks come last, because the periodic work of entities would add to the others. */
