@@ -6,10 +6,13 @@
 
 /** The young generation must fill up before this many bytes of buffers have been allocated. */
 const PERIOD_BYTES_MAX = 32 * 1024 * 1024
-/** The period is at most this share of the heap. After its first major collection, a heap of 11 MiB starts the next at 12 MiB of buffers. */
+/** After its first major collection, a heap up to this size starts the next at 8 MiB of buffers, so it has the shortest period. */
+const SMALL_HEAP_BYTES = 32 * 1024 * 1024
+const PERIOD_BYTES_MIN = 4 * 1024 * 1024
+/** The period grows by this share of the rest of the heap. */
 const PERIOD_SHARE_OF_HEAP = 0.4
 /** The young generation is topped up after this many bytes. */
-const STEP_BYTES = PERIOD_BYTES_MAX / 16
+const STEP_BYTES = PERIOD_BYTES_MIN / 4
 /** V8 is asked for the size of all buffers after this many bytes of noted copies. Sockets and libraries make several more for each. */
 const CHECK_BYTES = STEP_BYTES / 4
 /** An array of this length takes 32 KiB, which is small enough for the young generation's ordinary space. */
@@ -38,7 +41,10 @@ function maybeFillYoungGeneration(): void {
   const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
   if (young === undefined) return
   const { space_used_size: usedBytes, space_available_size: freeBytes } = young
-  const periodBytes = Math.min(PERIOD_BYTES_MAX, PERIOD_SHARE_OF_HEAP * heapBytes)
+  const periodBytes = Math.min(
+    PERIOD_BYTES_MAX,
+    PERIOD_BYTES_MIN + PERIOD_SHARE_OF_HEAP * Math.max(heapBytes - SMALL_HEAP_BYTES, 0),
+  )
   const dueBytes = Math.min(newBytes / periodBytes, 1) * (usedBytes + freeBytes)
   // If less is used than after the last step, a collection has emptied the generation since.
   const grownBytes = usedBytes < last.youngBytes ? usedBytes : usedBytes - last.youngBytes

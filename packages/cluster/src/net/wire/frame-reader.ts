@@ -11,7 +11,7 @@ const EMPTY = Buffer.alloc(0)
 /** A reassembled body ends at a multiple of this, so that its trailing batches are aligned and need no copy. */
 const END_ALIGNMENT = 8
 /** Smaller chunks come with enough objects to start young collections, so their threads need not load `node:v8`. */
-const LARGE_CHUNK_BYTES = 16 * 1024
+const LARGE_CHUNK_BYTES = 2 * 1024
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   const textBytes = Buffer.byteLength(text)
