@@ -31,15 +31,17 @@ function framesOf(messages: NodeMessage[]): Buffer {
   return socket.read(socket.readableLength)
 }
 
-/** A greeted link whose socket keeps what it is given, without a copy. The test decides when a turn ends, and when the socket is stalled. */
+/** A greeted link whose socket copies a chunk only when it takes it, as the kernel does. The test decides when a turn ends, and when the socket is stalled. */
 function greetedLink() {
   const writes: Buffer[] = []
   const due: (() => void)[] = []
   const stall = { isOn: false, resume: () => {} }
   const write = (chunk: Buffer, _encoding: string, done: () => void): void => {
-    writes.push(chunk)
-    if (stall.isOn) stall.resume = done
-    else done()
+    stall.resume = () => {
+      writes.push(Buffer.from(chunk))
+      done()
+    }
+    if (!stall.isOn) stall.resume()
   }
   const socket = Object.assign(new Duplex({ read() {}, write }), { setNoDelay() {}, setKeepAlive() {} })
   const hello = { ...VERSIONS, node: 1, generation: 0, disk: '', cluster: '' }
@@ -109,15 +111,17 @@ test('joined frames are written once they reach their limit, even if the last on
 test('frames that a stalled socket holds are changed neither by later messages nor by their senders', async () => {
   const { stall, sendAll, endTurn, expectWritten } = greetedLink()
   stall.isOn = true
-  for (const value of [1, 2, 3]) {
-    const batches = filled(64, value)
+  // Together, they fill several of the link's buffers.
+  const values = Array.from({ length: 40 }, (_, at) => at + 1)
+  for (const value of values) {
+    const batches = filled(8000, value)
     sendAll([feed(batches)])
     batches.fill(0)
     await endTurn()
   }
   stall.isOn = false
   stall.resume()
-  expectWritten(framesOf([1, 2, 3].map((value) => feed(filled(64, value)))))
+  expectWritten(framesOf(values.map((value) => feed(filled(8000, value)))))
 })
 
 test('a stalled link refuses messages at its limit of unsent bytes, which includes the joined ones', async () => {
