@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { type CursorKey, CursorTable, encodeCursor, placeCursor } from '#core/cursor/cursor.js'
-import { liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
+import { cursorTail, liveCursorCopies, readCursorLog } from '#core/cursor/cursor-store.js'
 import { changedCursors } from '#core/cursor/group-change.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
+import type { ReadPosition } from '#core/segment/segment-reader.js'
 import { trimCursorsBefore } from '../support/cursor-trim.js'
 import type { SimulatedDisk } from '../support/simulated-disk.js'
 import { type CursorModel, type Model, PartitionModel, type TopicModel } from './model.js'
@@ -19,6 +20,7 @@ export class CursorsInUse {
   readonly #model: Model
   #table = new CursorTable()
   #readTo: number | undefined
+  #lastPoint: ReadPosition | undefined
 
   constructor(model: Model, place: { disk: SimulatedDisk; directory: string; now: () => number }) {
     this.#model = model
@@ -37,6 +39,7 @@ export class CursorsInUse {
     this.partition.recover(mode)
     this.#table = new CursorTable()
     this.#readTo = undefined
+    this.#lastPoint = undefined
     this.#catchUp()
     this.#table.forget((key) => this.#isDead(key))
     this.partition.options.disk.calmly(() => this.#check())
@@ -64,8 +67,12 @@ export class CursorsInUse {
   #catchUp(): void {
     const { log, model } = this.partition
     const end = model.acknowledged
-    readCursorLog(this.partition.options.disk, log!.directory, { from: this.#readTo, end }, this.#table)
+    const { openBaseOffset: baseOffset, positionWritten: position, offsetNext } = log!
+    const point = offsetNext === end ? { baseOffset, position, offset: end } : undefined
+    const tail = point && cursorTail(this.#lastPoint, point)
+    readCursorLog(this.partition.options.disk, log!.directory, { from: this.#readTo, end, tail }, this.#table)
     this.#readTo = end
+    this.#lastPoint = point
   }
 
   #check(): void {
