@@ -32,9 +32,12 @@ export interface BufferWatchOptions {
   onFailed(topic: string, error: Error): void
 }
 
-/** The pause between two looks at a buffer. It grows while nothing changes. */
+/** The pause between two looks at a buffer. It grows while little changes, and stays shorter while a partition is full. */
 const PAUSE_MS_MIN = 5
-const PAUSE_MS_MAX = 100
+const FULL_PAUSE_MS_MAX = 100
+const PAUSE_MS_MAX = 250
+/** A check that finds this share of a credit used, or a credit changed by that much, makes the looks frequent again. */
+const CHANGED_SHARE = 1 / 64
 /** Under a steady load, the lanes are never empty. While there is credit, they are assumed to hold at most this. */
 const UNSETTLED_BYTES_MAX = 4 * 1024 * 1024
 /** From one batch to what keeps a connection busy until the next answer. */
@@ -63,7 +66,7 @@ interface Watched {
   /** By partition: what was sent until then, and may be missing from it. */
   unsettled: number[]
   checkedMs: number
-  /** How many looks in a row have found no change. */
+  /** How many looks in a row have found little change. */
   idleLooks: number
   timer: Timer | undefined
   hasFailed: boolean
@@ -157,7 +160,9 @@ export class BufferWatch {
       hasOpened ||= isUsedUp && !credit.isUsedUp
       return credit.bytes ?? 0
     })
-    const isSame = credits.every((credit, at) => credit === watched.credits[at] && credit === before[at])
+    const isSame = credits.every((credit, at) =>
+      [watched.credits[at], before[at]].every((old) => Math.abs(credit - old) <= CHANGED_SHARE * Math.max(credit, 0)),
+    )
     Object.assign(watched, { credits, unsettled, idleLooks: isSame ? watched.idleLooks : 0 })
     if (hasOpened) ringClients(memory)
     return fill
@@ -172,7 +177,8 @@ export class BufferWatch {
     // Producers that wait for room must learn of a deletion.
     if (!this.#isOpen(place) && this.#watched.delete(slot)) ringClients(memory)
     if (this.#watched.get(slot) !== watched) return
-    watched.timer = clock?.after(backoffMs(watched.idleLooks++, PAUSE_MS_MIN, PAUSE_MS_MAX), () => {
+    const pauseMsMax = watched.credits.some((credit) => credit <= 0) ? FULL_PAUSE_MS_MAX : PAUSE_MS_MAX
+    watched.timer = clock?.after(backoffMs(watched.idleLooks++, PAUSE_MS_MIN, pauseMsMax), () => {
       const isBusy = this.#creditsOf(place).some(({ bytes = 0 }, at) => bytes < 0 || bytes < 0.75 * watched.credits[at])
       const isDue = isBusy || clock.nowMs() - watched.checkedMs >= TRIM_MS
       if (isDue && this.#isOpen(place)) this.check(place).catch(() => {})
