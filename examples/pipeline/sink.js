@@ -4,7 +4,7 @@ const db = new DatabaseSync(`${process.env.DATA_DIR ?? './data'}/visits.db`, { t
 db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE IF NOT EXISTS visits (id INTEGER, host TEXT, path TEXT, browser TEXT);
   CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, position TEXT)`)
-const insert = db.prepare('INSERT INTO visits VALUES (:id, :host, :path, :browser)')
+const insert = db.prepare('INSERT INTO visits VALUES (?, ?, ?, ?)')
 const move = db.prepare(`INSERT INTO positions VALUES (?1, ?2)
   ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3`)
 
@@ -19,6 +19,6 @@ export default (records, { positions, previous }) => {
   cleanUp.defer(() => db.isTransaction && db.exec('ROLLBACK'))
   for (const [part, position] of positions)
     if (move.run(part, position, previous.get(part) ?? null).changes !== 1) throw new Error('these rows are stored')
-  for (const { value } of records) insert.run(value)
+  for (const { value } of records) insert.run(value.id, value.host, value.path, value.browser)
   db.exec('COMMIT')
 }
