@@ -14,6 +14,7 @@ import { producerTests } from './producers.js'
 import { programTests } from './programs.js'
 import { queueTests } from './queues.js'
 import { recordTests } from './records.js'
+import { requestTests } from './requests.js'
 import { clusterRetentionTests, retentionTests } from './retention.js'
 import { schedulingTests } from './scheduling.js'
 import { securedOperationTests, securedTests } from './secured.js'
@@ -34,6 +35,7 @@ function sharedTests(host: Host): void {
   describe('queues', () => queueTests(host))
   recordTests(host)
   describe('producers and options', () => producerTests(host))
+  describe('the appends of overlapping requests', () => requestTests(host, host !== log))
   retentionTests(host)
   describe('buffers', () => bufferTests(host))
   groupTests(host)

@@ -2,8 +2,10 @@
 
 import type { Consumer, Entities, JobContext, Producer, Topic, Walrus } from '@walrus-log/actors'
 import { BATCH_BYTES_MAX } from '@walrus-log/actors/internal/log/direct/frames.js'
+import { setImmediate } from '@walrus-log/actors/internal/runtime/timers.js'
 import { systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../../core/test/support/random.js'
+import { oneOf } from '../../world/events.js'
 import { type Sharer, TIMEOUT_MS } from '../one-host.js'
 import { nameOf, recordValue, type Sent, type StoredRecord } from './ledger.js'
 import { openTasks, resultOf, type TaskRun, type Tasks } from './rules/queue.js'
@@ -132,13 +134,16 @@ export class Application {
     const { events, named, left, right, jobs, recent, safe } = topics
     // A large batch moves its lane from the main thread to the forwarding thread.
     const sized = (topic: string) => (topic !== 'recent' && random() < 0.01 ? LARGE : undefined)
-    // Each record is a batch of its own, and a long burst has more of them than a producer table remembers.
-    const burst = (topic: Sent['topic'], producer: Producer<string>, next: () => string, length: number) =>
-      allSettled(
-        Array.from({ length }, next).map((value) =>
-          this.#send([topic], value, async () => (await producer.appendBatch([value], sized(topic)))[0]),
-        ),
-      )
+    // With a timestamp, each record is a batch of its own, and a long burst has more of them than a producer table remembers. The other
+    // calls share batches, also across callbacks, as a server's do.
+    const burst = async (topic: Sent['topic'], producer: Producer<string>, next: () => string, length: number) => {
+      const way = oneOf(random, ['apart', 'apart', 'one callback', 'many callbacks'])
+      const options = () => ({ ...sized(topic), timestamp: way === 'apart' ? Date.now() : undefined })
+      const send = (value: string) =>
+        this.#send([topic], value, async () => (await producer.appendBatch([value], options()))[0])
+      const sendLater = () => new Promise<void>((resolve) => setImmediate(() => resolve(send(next()))))
+      await allSettled(Array.from({ length }, way === 'many callbacks' ? sendLater : () => send(next())))
+    }
     const length = (): number => (random() < 0.2 ? 24 : 2)
     const anyKey = (): string => COUNTER_KEYS[below(random, COUNTER_KEYS.length)]
     const [unnamed, trimmed] = [events.producer(), recent.producer()]

@@ -1,0 +1,28 @@
+import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
+import { setImmediate } from '../../runtime/timers.js'
+
+/** A producer whose open batches wait for further appends. */
+export interface JoiningProducer {
+  /** Publishes them. */
+  endJoining(): void
+}
+
+/** Publishes the batches that one thread's producers have kept open, at the end of the event loop's turn. */
+export class TurnEnd {
+  readonly #producers: JoiningProducer[] = []
+
+  add(producer: JoiningProducer): void {
+    if (this.#producers.push(producer) === 1) setImmediate(this.publish)
+  }
+
+  /** May also be called earlier. The batches are published together, so that they share one write and one sync. */
+  readonly publish = (): void => {
+    if (this.#producers.length === 0) return
+    const isHolding = holdRings()
+    try {
+      for (const producer of this.#producers.splice(0)) producer.endJoining()
+    } finally {
+      if (isHolding) releaseRings()
+    }
+  }
+}
