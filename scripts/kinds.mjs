@@ -11,6 +11,7 @@ const KINDS = {
     '': 'bench/bench.mjs',
     peers: 'bench/bench-peers.mjs',
     asks: 'bench/bench-asks.mjs',
+    requests: 'bench/bench-requests.mjs',
     starts: 'bench/bench-starts.mjs',
     budgets: 'bench/budgets.mjs',
     resources: 'test.mjs resources',

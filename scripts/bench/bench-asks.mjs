@@ -2,6 +2,7 @@
 
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
+import { printRow, summaryOf } from './rows.mjs'
 import { Subject } from './subjects.mjs'
 
 const RUN_MS = 500
@@ -15,22 +16,7 @@ const { values } = readOptions(
 if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
 
-/** @param {string[]} cells */
-const print = (...cells) =>
-  process.stdout.write(
-    `${cells
-      .map((cell) => cell.padEnd(28))
-      .join('')
-      .trimEnd()}\n`,
-  )
-
-/** The median and the range. @param {number[]} numbers @param {number} digits */
-function summaryOf(numbers, digits) {
-  const sorted = numbers.toSorted((left, right) => left - right).map((number) => number.toFixed(digits))
-  return `${sorted[sorted.length >> 1]} (${sorted[0]}..${sorted.at(-1)})`
-}
-
-print('', 'per second', 'share of appends')
+printRow('', 'per second', 'share of appends')
 for (const place of /** @type {const} */ (['shared-asks', 'cluster-asks'])) {
   const subject = await Subject.start(root, place)
   for (const name of subject.workloads) await subject.measure(name, WARM_UP_MS)
@@ -42,6 +28,6 @@ for (const place of /** @type {const} */ (['shared-asks', 'cluster-asks'])) {
     const [call, callers] = name.split('-')
     const appends = call === 'append' ? undefined : rates.get(`append-${callers}`)
     const shares = appends?.map((rate, round) => ofRounds[round] / rate)
-    print(`${place}/${name}`, summaryOf(ofRounds, 0), shares ? summaryOf(shares, 2) : '')
+    printRow(`${place}/${name}`, summaryOf(ofRounds, 0), shares ? summaryOf(shares, 2) : '')
   }
 }

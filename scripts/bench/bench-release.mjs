@@ -1,11 +1,9 @@
 // The speed gate: compares this build's throughput with the last release's, in pairs of new processes. `npm run bench:release`.
 // speed-verdict.mjs has the rule.
 
-import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { buildEarlier, ignorePrebuilt, LAST_RELEASE } from './earlier-build.mjs'
+import { buildEarlier, findEarlier, ignorePrebuilt, LAST_RELEASE } from './earlier-build.mjs'
 import { hasVerdict, intervalOf, isTooSlow, measureRatios, PAIRS_MIN, RATIO_MIN } from './speed-verdict.mjs'
 import { Subject } from './subjects.mjs'
 
@@ -97,8 +95,7 @@ function lineOf(place, name, ratios) {
 }
 
 async function compare() {
-  const directory = resolve(process.env['INIT_CWD'] ?? '.', earlier)
-  const builds = [root, values.earlier !== undefined && existsSync(directory) ? directory : buildEarlier(earlier)]
+  const builds = [root, values.earlier === undefined ? buildEarlier(earlier) : findEarlier(earlier)]
   const limitMs = values.pairs === undefined ? MINUTES_MAX * 60_000 : Number.MAX_SAFE_INTEGER
   if (values.pairs === undefined)
     setTimeout(giveUp, limitMs - performance.now(), `a workload still ran after ${MINUTES_MAX} minutes`).unref()

@@ -118,3 +118,9 @@ export function buildEarlier(earlier) {
   maybeChange(() => renameSync(partial, cached))
   return existsSync(cached) ? cached : directory
 }
+
+/** Like `buildEarlier`, but also takes the directory of a built tree. @param {string} earlier */
+export function findEarlier(earlier) {
+  const directory = resolve(process.env['INIT_CWD'] ?? '.', earlier)
+  return existsSync(directory) ? directory : buildEarlier(earlier)
+}

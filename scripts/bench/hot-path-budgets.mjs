@@ -47,17 +47,22 @@ export const ONE_THREAD_BUDGETS = {
 
 /**
  * One operation, in all threads of all processes. `socketMessages`: writes to sockets. `threadMessages`: messages and wake-ups sent to other
- * threads. `poolTasks`: tasks of the reader pool. `calls`: calls to the package's functions in the applications' main threads.
+ * threads. `timers`: timers that fire. `poolTasks`: tasks of the reader pool. `calls`: calls to the package's functions in the applications' main threads.
  *
  * A `job` lasts from its append to its commit, and a queue's has an id and a result. A `read` is an append that a waiting reader receives.
+ * A `stage-job` passes a `transform` first. A `rest` is one second in which a stage, a consumer and a queue's worker wait beside a buffer.
  * An `ask` goes to an entity in another process, which stores an event. A `burst` is 200 appends or asks at once, or a read of
  * 5,000 stored records, and its budget is for one of them. Timing decides how many batches it makes, so messages and syncs have none.
  *
  * @type {Record<string, Record<string, number>>}
  */
 export const PROCESS_BUDGETS = {
-  'shared-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
-  'owner-job': { socketMessages: 4, threadMessages: 6, syncs: 2, poolTasks: 0 },
+  'plain-job': { threadMessages: 12, timers: 0, syncs: 2, poolTasks: 1 },
+  'shared-job': { socketMessages: 4, threadMessages: 6, timers: 0, syncs: 2, poolTasks: 0 },
+  'owner-job': { socketMessages: 4, threadMessages: 6, timers: 0, syncs: 2, poolTasks: 0 },
+  'owner-stage-job': { socketMessages: 6, threadMessages: 24, timers: 0, syncs: 5, poolTasks: 1 },
+  'plain-rest': { threadMessages: 0, timers: 7, syncs: 0 },
+  'shared-rest': { socketMessages: 8, threadMessages: 7, timers: 23, syncs: 0 },
   'queue-job': { socketMessages: 5, threadMessages: 10, syncs: 3, poolTasks: 0 },
   'shared-ask': { socketMessages: 11, threadMessages: 6, syncs: 2, poolTasks: 0 },
   'shared-ask-burst': { calls: 474 },

@@ -1,8 +1,8 @@
 // Counts what one operation costs all threads of all processes, and prints it as JSON by workload. hot-path-budgets.mjs runs it,
 // with the counters preloaded: `node process-costs.mjs BUILD WORKLOAD...`.
 //
-// The workloads of one run share a log. With `cluster-` in their names it is a cluster of three nodes, and otherwise a shared log. A child
-// process owns that log, except in `owner-job`. The child also runs the entities, and this process performs the operations.
+// The workloads of one run share a log. With `cluster-` in their names it is a cluster of three nodes, with `plain-` a plain log,
+// and otherwise a shared log. A child process owns that log, except with `owner-`. The child also runs the entities, and this process performs the operations.
 // Each operation starts when the log is quiet, so it wakes every thread on its way, and shares no message, sync or commit with another.
 
 import { fork } from 'node:child_process'
@@ -35,9 +35,14 @@ const JOBS_MAX = 20
 /** On a busy machine, periodic work of the nodes or the entities' group adds to five of six asks. */
 const OPERATIONS_MAX = 200
 
+/** A log at rest is watched for this long, and again if it is over its budget. */
+const REST_MS = 2000
+const RESTS_MAX = 4
+
 const [buildPath, ...names] = process.argv.slice(2)
 const build = fs.realpathSync(buildPath)
 const isCluster = names[0].startsWith('cluster-')
+const isPlain = names[0].startsWith('plain-')
 const isChild = process.send !== undefined
 const directory = process.env['COUNTERS_DIRECTORY'] ?? ''
 const takeCalls = names.some((name) => name.endsWith('-burst'))
@@ -49,7 +54,7 @@ const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(joi
 
 function open() {
   const nodes = process.env['COSTS_NODES']
-  return nodes ? Cluster.connect(nodes.split(',')) : Walrus.open(join(directory, 'log'), { shared: true })
+  return nodes ? Cluster.connect(nodes.split(',')) : Walrus.open(join(directory, 'log'), { shared: !isPlain })
 }
 
 /** @typedef {Awaited<ReturnType<typeof open>>} Log */
@@ -117,7 +122,7 @@ async function asks(walrus, count) {
   return { perform: () => Promise.all(Array.from({ length: count }, ask)), size: count }
 }
 
-/** By a name without its `shared-`, `owner-` or `cluster-`. @type {Record<string, (walrus: Log) => Promise<Workload>>} */
+/** By a name without its `plain-`, `shared-`, `owner-` or `cluster-`. @type {Record<string, (walrus: Log) => Promise<Workload>>} */
 const workloads = {
   async job(walrus) {
     const topic = await walrus.topic('jobs', { codec: 'json', partitions: PARTITIONS })
@@ -125,8 +130,20 @@ const workloads = {
     const ended = consumer.each(() => onHandled(), { parallel: 100 })
     return { perform: (job) => handled(topic.append({ job })), stop: () => Promise.all([consumer.close(), ended]) }
   },
+  async 'stage-job'(walrus) {
+    const [input, output] = await Promise.all(
+      ['input', 'output'].map((name) => walrus.topic(name, { codec: 'json', partitions: PARTITIONS })),
+    )
+    const consumers = [input.consumer('stage'), output.consumer('last')]
+    const ended = [
+      consumers[0].transform(({ value }, transaction) => void transaction.append(output, value)),
+      consumers[1].each(() => onHandled()),
+    ]
+    const stop = () => Promise.all([...consumers.map((consumer) => consumer.close()), ...ended])
+    return { perform: (job) => handled(input.append({ job })), stop }
+  },
   async 'queue-job'(walrus) {
-    const queue = await walrus.queue('jobs')
+    const queue = await walrus.queue('queue')
     const worker = queue.work(
       ({ job }) => {
         onHandled()
@@ -176,7 +193,7 @@ async function countsWhenQuiet() {
 
 /** @param {Log} walrus @param {string} name */
 async function measure(walrus, name) {
-  const { perform, stop, size = 1 } = await workloads[name.replace(/^(shared|owner|cluster)-/, '')](walrus)
+  const { perform, stop, size = 1 } = await workloads[name.replace(/^(plain|shared|owner|cluster)-/, '')](walrus)
   let operations = 0
   async function countOne() {
     const before = readCounts(directory)
@@ -204,16 +221,33 @@ async function measure(walrus, name) {
   return costs()
 }
 
+/** What a second costs while a stage, a consumer and a queue's worker wait, beside a buffer. @param {Log} walrus @param {string} name */
+async function measureRest(walrus, name) {
+  await walrus.topic('buffer', { bufferBytes: 2 ** 24 })
+  for (const kind of ['stage-job', 'queue-job']) await (await workloads[kind](walrus)).perform(0)
+  for (let rests = 1; ; rests++) {
+    await sleep(REST_MS / 2)
+    const [before, startMs] = [readCounts(directory), performance.now()]
+    await sleep(REST_MS)
+    const [counts, seconds] = [readCounts(directory), (performance.now() - startMs) / 1000]
+    const quantities = Object.keys(PROCESS_BUDGETS[name])
+    const costs = Object.fromEntries(
+      quantities.map((quantity) => [quantity, (counts[quantity] - before[quantity]) / seconds]),
+    )
+    if (rests === RESTS_MAX || overBudget(name, costs).length === 0) return costs
+  }
+}
+
 if (isChild) await serve()
 else {
   // Only an orderly exit kills the other processes.
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
   if (isCluster)
     process.env['COSTS_NODES'] = await startNodes(join(build, 'dist/command/main.js'), directory, killAtExit)
-  if (names[0] !== 'owner-job') askChild = await startChild()
+  if (!isPlain && !names[0].startsWith('owner-')) askChild = await startChild()
   const walrus = await open()
   /** @type {Record<string, unknown>} */
   const costs = {}
-  for (const name of names) costs[name] = await measure(walrus, name)
+  for (const name of names) costs[name] = await (name.endsWith('-rest') ? measureRest : measure)(walrus, name)
   process.stdout.write(JSON.stringify(costs), () => process.exit())
 }

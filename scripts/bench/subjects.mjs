@@ -16,6 +16,9 @@ export const PLACES = {
   cluster: { program: 'release-workloads.mjs', processes: 1, hasNodes: true },
   'shared-asks': { program: 'ask-workloads.mjs', processes: 2, hasNodes: false },
   'cluster-asks': { program: 'ask-workloads.mjs', processes: 2, hasNodes: true },
+  'host-requests': { program: 'request-workloads.mjs', processes: 1, hasNodes: false },
+  'shared-requests': { program: 'request-workloads.mjs', processes: 2, hasNodes: false },
+  'cluster-requests': { program: 'request-workloads.mjs', processes: 1, hasNodes: true },
 }
 
 /** @type {Set<Subject>} */
@@ -53,7 +56,7 @@ export class Subject {
       ? await startNodes(join(build, bin.walrus), this.#directory, (node) => this.#watch(node))
       : ''
     for (let count = 0; count < processes; count++) {
-      this.#watch(fork(new URL(program, import.meta.url), [build, this.#directory, nodes]))
+      this.#watch(fork(new URL(program, import.meta.url), [build, this.#directory, nodes, `${processes}`]))
       this.workloads = await this.#answer()
       if (this.workloads.length === 0) return
     }

@@ -1,4 +1,4 @@
-// Counts messages, syncs, pool tasks and threads in every thread of every process that inherits the variables of `countersEnv`.
+// Counts messages, timers, syncs, pool tasks and threads in every thread of every process that inherits the variables of `countersEnv`.
 //
 // Each event appends one byte to the file of its quantity, so a file's size is a total, even after its writers have ended.
 
@@ -7,9 +7,17 @@ import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'
 import os from 'node:os'
 import { join } from 'node:path'
+import timers from 'node:timers'
 import threads from 'node:worker_threads'
 
-const QUANTITIES = /** @type {const} */ (['socketMessages', 'threadMessages', 'syncs', 'poolTasks', 'threads'])
+const QUANTITIES = /** @type {const} */ ([
+  'socketMessages',
+  'threadMessages',
+  'timers',
+  'syncs',
+  'poolTasks',
+  'threads',
+])
 
 /**
  * Creates the counters, and returns the variables that preload this module.
@@ -44,7 +52,22 @@ function countCalls(quantity, owner, ...methods) {
     owner[method] = new Proxy(owner[method], { apply: counted(Reflect.apply), construct: counted(Reflect.construct) })
 }
 
+/** Counts the timers that fire. Those of `node:timers/promises` are left out, so that a measuring program can wait with them. */
+function countTimers() {
+  const descriptor = fs.openSync(join(directory, 'timers'), 'a')
+  /** @type {ProxyHandler<any>} */
+  const firing = { apply: (call, self, args) => fs.writeSync(descriptor, '.') && Reflect.apply(call, self, args) }
+  /** @type {ProxyHandler<any>} */
+  const setting = {
+    apply: (set, self, [call, ...rest]) => Reflect.apply(set, self, [new Proxy(call, firing), ...rest]),
+  }
+  for (const owner of [timers, globalThis])
+    for (const method of /** @type {const} */ (['setTimeout', 'setInterval']))
+      Object.assign(owner, { [method]: new Proxy(owner[method], setting) })
+}
+
 if (directory !== '') {
+  countTimers()
   os.availableParallelism = () => Number(cores)
   // Unlike `write`, these are called once for all that a corked socket has gathered.
   countCalls('socketMessages', Socket.prototype, '_write', '_writev')
