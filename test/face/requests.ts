@@ -73,7 +73,7 @@ export function requestTests(host: Host, areJoined: boolean): void {
     const calls = [
       () => topic.appendBatch(['first']),
       () => topic.appendBatch(['joined']),
-      () => topic.appendBatch(['valid', 1n]),
+      () => topic.appendBatch(['valid', Number.NaN]),
       () => topic.appendBatch(['aborted'], { signal: AbortSignal.abort() }),
       () => topic.appendBatch(['last']),
     ]

@@ -69,3 +69,33 @@ test('a trim waits for a group that is being placed, and then leaves its records
   const { race, check, join } = scene()
   expect(await race('write', join, check)).toEqual({ first: 0, cursor: 0 })
 })
+
+/** The seconds at which a buffer of 64,000 bytes is trimmed, if it gains these bytes before each second's check, and they are read at once. */
+async function trimsOf(gains: number[]): Promise<number[]> {
+  const table = new CursorTable()
+  const trims: number[] = []
+  let [second, first, next] = [0, 0, 0]
+  const log: Cursors = { table, catchUp: async () => {}, write: async () => {} }
+  const keeper = new BufferKeeper(log, {
+    clock: { nowMs: () => 1000 * second, after: () => ({ cancel() {} }) },
+    configOf: async () => ({ name: KEY.topic, createdMs: 1, partitions: 1, bufferBytes: 64_000 }) as TopicConfig,
+    async free(_key, before) {
+      if (before > first) trims.push(second)
+      first = Math.max(first, before)
+      return next - first
+    },
+    onFailed: (_key, error) => expect.unreachable(error.message),
+  })
+  for (; second < gains.length; second++) {
+    next += gains[second]
+    table.maybeTake({ ...KEY, group: 'g', partition: 0, offset: next, generation: 1, version: second })
+    await keeper.check(KEY)
+  }
+  return trims
+}
+
+test('a trickle is trimmed every ten seconds, and as soon as it ends or reaches a 64th of the room', async () => {
+  expect(await trimsOf(Array(25).fill(10))).toEqual([0, 10, 20])
+  expect(await trimsOf([10, 10, 10, 0, 0])).toEqual([0, 3])
+  expect(await trimsOf([10, 600, 600, 2000, 2000])).toEqual([0, 2, 3, 4])
+})
