@@ -68,6 +68,13 @@ export function requestTests(host: Host, areJoined: boolean): void {
     expect(Math.min(...shares)).toBeGreaterThanOrEqual(16)
   })
 
+  test('without a key rotate through the awaits of one callback', async () => {
+    const topic = await open({ partitions: 8 })
+    const appended = []
+    for await (const value of numbers(0, 8)) appended.push(topic.append(value))
+    expect(new Set((await Promise.all(appended)).map(({ partition }) => partition)).size).toBe(8)
+  })
+
   test('are not failed by a call that is refused or aborted', async () => {
     const topic = await open()
     const calls = [

@@ -28,9 +28,7 @@ test("a writer's doorbell is rung only after all producers have closed their bat
     wasAsleep.push(isSleeping(writer, 0))
     ring(writer, 0)
   }
-  const producers = [1, 2, 3].map(
-    (): OpenBatches => ({ isCloseDue: false, isGathered: false, joining: undefined, closeDue }),
-  )
+  const producers = [1, 2, 3].map((): OpenBatches => ({ isCloseDue: false, isGathered: false, closeDue }))
   for (const batches of [...producers, ...producers]) closeWhenDue(lane, batches)
   await waitWhile(writer, 0, DOORBELL_SLEEPING)
   expect(wasAsleep).toEqual([true, true, true])

@@ -1,25 +1,35 @@
 import { expect, test } from 'vitest'
-import { JoinedTurn } from '#actors/log/append/joining.js'
+import { JoinedRotation } from '#actors/log/append/joined-rotation.js'
 
-/** The partitions of each callback's records, in turns whose callbacks append this many records each. */
+/** The partitions of each callback's records, in turns whose callbacks append this many records without a key. */
 function partitionsOf(partitions: number, turns: number[][]): string[] {
+  const rotation = new JoinedRotation()
   let next = 0
-  return turns.flatMap((callbacks) => {
-    const turn = new JoinedTurn(next)
+  return turns.flatMap((callbacks, turn) => {
+    if (turns[turn - 1]?.length > 1) next = rotation.enter(next)
     const used = callbacks.map((records) => {
       const chosen = Array.from({ length: records }, (_, record) => (next + record) % partitions)
-      next = turn.rewind((next + records) % partitions)
+      next = rotation.rewind((next + records) % partitions, partitions)
       return chosen.join('')
     })
-    next = turn.end(next)
+    next = rotation.leave(next, partitions)
     return used
   })
 }
 
-test("a turn's callbacks begin at one partition, and the next turn continues after them", () => {
-  expect(partitionsOf(8, [[1, 1, 1], [2, 2], [1]])).toEqual(['0', '0', '0', '12', '12', '3'])
+test('turns of one callback rotate as always', () => {
+  expect(partitionsOf(4, [[3], [2], [1], [0], [3]]).join('')).toBe('012301230')
 })
 
-test('a callback whose records all have keys does not hold up the rotation', () => {
-  expect(partitionsOf(4, [[1, 0], [0, 1, 0], [0], [1]]).join('')).toBe('012')
+test('further callbacks begin at a common partition', () => {
+  expect(partitionsOf(8, [[1, 1, 1], [2, 2], [1], [1]]).join()).toBe('0,1,1,12,12,1,1')
+})
+
+test.each([
+  ['bursts of 20', [Array(16).fill(1), Array(4).fill(1)]],
+  ['one record without a key among 32', [[1, ...Array(15).fill(0)], Array(16).fill(0)]],
+  ['a last callback that reaches all partitions', [[...Array(15).fill(1), 4]]],
+])('the partitions get equal shares of %s', (_, turns) => {
+  const used = partitionsOf(4, Array(1920).fill(turns).flat()).join('')
+  for (const partition of '0123') expect((used.split(partition).length - 1) / used.length).toBeCloseTo(0.25, 2)
 })

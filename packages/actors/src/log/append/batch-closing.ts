@@ -8,28 +8,23 @@ export interface OpenBatches {
   isCloseDue: boolean
   /** Whether the sender does its own batching, and closes each batch itself. */
   readonly isGathered: boolean
-  /** Set while the batches wait for further callbacks. See joining.ts. */
-  readonly joining: object | undefined
   closeDue(): void
 }
 
 /**
  * Decides after each record when to close its batch, which publishes it to the segment writer. If the writer is asleep, the batch is closed
- * at once, because waiting gains nothing unless further appends are expected. Otherwise `closeDue` decides at the end of the callback.
+ * at once, because waiting gains nothing. Otherwise it is closed at the end of the producer's callback, or later: see joining.ts.
  *
- * A batch ends earlier if it is full (see `PartitionLane.reserve`), if the next record cannot join it (a large `appendBatch`, a distant
- * timestamp, a repeated sequence), or if `ready` or `flush` is called.
+ * A batch ends earlier if it is full (see `PartitionLane.reserve`), if the next record cannot join it (most calls of `appendBatch`, a
+ * distant timestamp, a repeated sequence), or if `ready` or `flush` is called.
  */
 export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
-  if (lane.isIdleCheckDue() && !batches.isGathered && lane.isWriterIdle && !isFirstOfMany(lane, batches)) lane.publish()
+  if (lane.isIdleCheckDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
   else if (!batches.isCloseDue) {
     batches.isCloseDue = true
     if (due.push(batches) === 1) closeAllSoon()
   }
 }
-
-const isFirstOfMany = (lane: PartitionLane, { joining }: OpenBatches): boolean =>
-  joining !== undefined && lane.recordCount === 1
 
 /** This thread's producers that have a batch to close. */
 const due: OpenBatches[] = []

@@ -48,6 +48,7 @@ export function blockForRoom(
   check: () => void,
 ): boolean {
   const { inline } = client
+  client.turnEnd.publish()
   const { words } = client.memory
   const doorbellAt = clientAt(client.client) + CLIENT_DOORBELL_AT
   const blockedForAt = clientAt(client.client) + CLIENT_BLOCKED_FOR_AT

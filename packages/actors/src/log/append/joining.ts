@@ -2,39 +2,95 @@
 // batch in the socket, the writer and each reader. So while its appends overlap, it keeps them open until the event loop's turn ends.
 // Only a shared log and a cluster do so. A plain log's batches cost less than it would lose by not syncing while the turn lasts.
 
+import { nextTick, performance } from '../../runtime/timers.js'
+import type { JoiningProducer, TurnEnd } from '../client/turn-end.js'
+import { JoinedRotation } from './joined-rotation.js'
+
 /** A larger call of `appendBatch` already spreads the cost of a batch over enough records. */
 export const JOINED_CALL_BYTES_MAX = 8 * 1024
 /** A batch of this size waits for no further call. With one more, it still fits a shared log's direct connection. */
 export const JOINED_BATCH_BYTES = 16 * 1024
-/** A long turn publishes after this many callbacks. The log then works beside it, and a burst still reaches all of a group's consumers. */
-export const JOINED_CALLBACKS_MAX = 16
+/** A long turn publishes after this many callbacks, so that the log can work beside it. */
+const CALLBACKS_MAX = 16
+/** This soon after shared batches were acknowledged, even a lone call waits. Otherwise each wave of requests would begin with a sync for one. */
+const WAVE_MS = 10
 
-/**
- * One turn in which a producer joins its appends. It decides where records without a key go. Within a callback they rotate as always, but
- * each callback begins at the same partition as the one before. Otherwise few of them would meet in a batch. Pure.
- */
-export class JoinedTurn {
-  /** The callbacks that have appended. */
-  callbacks = 0
-  /** The partition at which a callback begins. */
-  readonly #first: number
-  /** The partition at which the rotation continues after the turn. */
-  #next: number
+/** Shared by a thread's producers of one topic. Only one of them is joining, and the others publish its batches before they add a record. */
+export interface TopicTurn {
+  readonly end: TurnEnd
+  joining: Joining | undefined
+}
 
-  constructor(partitionNext: number) {
-    this.#first = partitionNext
-    this.#next = partitionNext
+interface JoinedWriter {
+  /** The partition of the next record without a key. */
+  nextPartition: number
+  readonly lanes: readonly unknown[]
+  closeAll(): void
+}
+
+/** Decides when one producer joins its appends. Invariant: `isOn === (#topic.joining === this)`. */
+export class Joining implements JoiningProducer {
+  /** Whether the open batches wait for the end of the turn. */
+  isOn = false
+  /** Whether an append is waiting for its acknowledgement. */
+  isAwaited = false
+  /** Whether the next append must call `maybeBegin`. Stored, because each append reads it. */
+  mayBegin = false
+  readonly #writer: JoinedWriter
+  readonly #topic: TopicTurn
+  readonly #rotation = new JoinedRotation()
+  #callbacks = 0
+  #isTickDue = false
+  /** Whether several callbacks have joined last time, and when no append was waiting any more. */
+  #wasShared = false
+  #idleSinceMs = 0
+
+  constructor(writer: JoinedWriter, topic: TopicTurn) {
+    this.#writer = writer
+    this.#topic = topic
   }
 
-  /** Call at the end of a callback. Returns the partition at which the next one begins. */
-  rewind(partitionNext: number): number {
-    this.#next = this.end(partitionNext)
-    this.callbacks++
-    return this.#first
+  setAwaited(isAwaited: boolean): void {
+    if (this.#wasShared && this.isAwaited && !isAwaited) this.#idleSinceMs = performance.now()
+    this.isAwaited = isAwaited
+    this.mayBegin = !this.isOn && (isAwaited || this.#wasShared)
   }
 
-  /** Returns the partition at which the rotation continues. */
-  end(partitionNext: number): number {
-    return partitionNext === this.#first ? this.#next : partitionNext
+  maybeBegin(): void {
+    this.mayBegin = false
+    if (!this.isAwaited && performance.now() - this.#idleSinceMs > WAVE_MS) {
+      this.#wasShared = false
+      return
+    }
+    const topic = this.#topic
+    if (topic.joining !== undefined) topic.end.publish()
+    topic.joining = this
+    topic.end.add(this)
+    this.isOn = true
+    this.#callbacks = 0
+    if (this.#wasShared) this.#writer.nextPartition = this.#rotation.enter(this.#writer.nextPartition)
+  }
+
+  /** Call in a microtask after an append. A tick that is queued there runs once all the callback's promises have settled. */
+  endCallbackSoon(): void {
+    if (!this.#isTickDue) nextTick(this.#endCallback)
+    this.#isTickDue = true
+  }
+
+  readonly #endCallback = (): void => {
+    const writer = this.#writer
+    this.#isTickDue = false
+    if (!this.isOn) return
+    writer.nextPartition = this.#rotation.rewind(writer.nextPartition, writer.lanes.length)
+    if (++this.#callbacks === CALLBACKS_MAX) this.#topic.end.publish()
+  }
+
+  endJoining(): void {
+    this.isOn = false
+    this.#topic.joining = undefined
+    this.#wasShared = this.#callbacks > 1
+    this.#writer.nextPartition = this.#rotation.leave(this.#writer.nextPartition, this.#writer.lanes.length)
+    this.setAwaited(this.isAwaited)
+    this.#writer.closeAll()
   }
 }

@@ -2,6 +2,7 @@ import type { TopicConfig } from '@walrus-log/core'
 import { type LogClient, randomProducerId } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import type { TopicTurn } from './joining.js'
 import { Producer } from './producer.js'
 import type { ProducerOptions } from './producer-options.js'
 import { TopicRefusals } from './refused-records.js'
@@ -18,12 +19,14 @@ export class TopicProducers {
   readonly #place: TopicPlace
   readonly #refusals = new TopicRefusals()
   readonly #onRefused = (): void => this.#default?.watchRefusals(this.#refusals)
+  readonly #turn: TopicTurn | undefined
   #created = 0
   #shortLived: ShortLivedProducers | undefined
   #default: Producer | undefined
 
   private constructor(client: LogClient, place: TopicPlace) {
     this.#client = client
+    this.#turn = client.isForwarded ? { end: client.turnEnd, joining: undefined } : undefined
     // A copy, because `configure` changes it.
     this.#place = { ...place }
   }
@@ -71,6 +74,7 @@ export class TopicProducers {
     const producer = new Producer<Value>(this.#client, place, options, (closed) => producers.delete(closed), {
       shortLived,
       refusals: this.#refusals,
+      turn: this.#turn,
       onRefused: this.#onRefused,
       isOwner,
     })

@@ -10,13 +10,21 @@ export interface JoiningProducer {
 /** Publishes the batches that one thread's producers have kept open, at the end of the event loop's turn. */
 export class TurnEnd {
   readonly #producers: JoiningProducer[] = []
+  #isDue = false
 
   add(producer: JoiningProducer): void {
-    if (this.#producers.push(producer) === 1) setImmediate(this.publish)
+    this.#producers.push(producer)
+    if (!this.#isDue) setImmediate(this.#onTurnEnd)
+    this.#isDue = true
+  }
+
+  readonly #onTurnEnd = (): void => {
+    this.#isDue = false
+    this.publish()
   }
 
   /** May also be called earlier. The batches are published together, so that they share one write and one sync. */
-  readonly publish = (): void => {
+  publish(): void {
     if (this.#producers.length === 0) return
     const isHolding = holdRings()
     try {
