@@ -29,7 +29,7 @@ export function requestTests(host: Host, areJoined: boolean): void {
   test.each([undefined, 'ada'])(
     'share batches unless the log is plain, and keep their own results (key: %s)',
     async (key) => {
-      const topic = await open({ partitions: 8 })
+      const topic = await open({ partitions: key === undefined ? 1 : 8 })
       const callOf = (request: number) => numbers(0, 1 + (request % 3)).map((part) => `${request}.${part}`)
       const acks = await Promise.all(
         inOneTurn(48, async (request) =>
@@ -64,8 +64,9 @@ export function requestTests(host: Host, areJoined: boolean): void {
     const sharesOf = (acks: { partition: number }[]) =>
       numbers(0, 4).map((at) => acks.filter(({ partition }) => partition === at).length)
     expect(sharesOf(await Promise.all(numbers(0, 40).map((value) => topic.append(value))))).toEqual([10, 10, 10, 10])
-    const shares = sharesOf(await Promise.all(inOneTurn(128, (request) => topic.append(request))))
-    expect(Math.min(...shares)).toBeGreaterThanOrEqual(16)
+    expect(sharesOf(await Promise.all(inOneTurn(12, (request) => topic.append(request))))).toEqual([3, 3, 3, 3])
+    const shares = sharesOf(await Promise.all(inOneTurn(400, (request) => topic.append(request))))
+    expect(Math.min(...shares)).toBeGreaterThanOrEqual(100 - 16)
   })
 
   test('without a key rotate through the awaits of one callback', async () => {

@@ -8,6 +8,8 @@ export const simulation = {
   isRunning: undefined as (() => boolean) | undefined,
   /** A random UUID that follows the seed. */
   uuid: (): string | undefined => undefined,
+  /** Like `wait`, for a pause that only saves wake-ups. It ends when the test stops moving the clock, so that the test finds all work done. */
+  whileClockMoves: (wait: Promise<unknown>): Promise<unknown> => wait,
   /** Like `wait`, but also resolves once nothing is left to do and the test is not moving the clock. */
   unlessStalled: (wait: Promise<unknown>): Promise<unknown> => wait,
 }

@@ -11,6 +11,8 @@ export interface KitThread extends VirtualThread {
   onKill(release: () => void): void
   /** See `simulation.unlessStalled`. */
   stalled(): Promise<void>
+  /** See `simulation.whileClockMoves`. */
+  clockStopped(): Promise<void>
 }
 
 const context = new AsyncLocalStorage<KitThread>()
@@ -60,6 +62,7 @@ function install(): () => void {
   const restoreDates = realms.map(replaceDate)
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
+  simulation.whileClockMoves = (wait) => Promise.race([wait, running()?.clockStopped() ?? wait])
   simulation.isRunning = () => running() !== undefined
   simulation.uuid = () => running() && UUID.replace(/x/g, () => Math.floor(running()!.random() * 16).toString(16))
   simulation.bind = (call) => {

@@ -46,6 +46,8 @@ class VirtualKit implements TestKit {
   /** The name of the call that is currently moving the clock or replacing the process. */
   #busy: string | undefined
   #driven: Promise<unknown> | undefined
+  /** Set while the test moves the clock. */
+  #moving: PromiseWithResolvers<void> | undefined
   #isOver = false
 
   constructor({ seed, now, eventsMax, onEvent }: z.Filled<typeof kitOptions>) {
@@ -63,6 +65,7 @@ class VirtualKit implements TestKit {
       stalled: async () => {
         for (await loop.idle(); this.#busy !== undefined; await loop.idle()) await this.#driven
       },
+      clockStopped: async () => this.#moving?.promise,
     }
   }
 
@@ -153,7 +156,16 @@ class VirtualKit implements TestKit {
 
   async #runUntil(untilMs: number, isDone: () => boolean): Promise<void> {
     const loop = this.#loop
-    for (await this.#settle(); !isDone() && loop.nextMs <= untilMs; await this.#settle()) loop.moveTo(loop.nextMs)
+    const run = async (): Promise<void> => {
+      for (await this.#settle(); !isDone() && loop.nextMs <= untilMs; await this.#settle()) loop.moveTo(loop.nextMs)
+    }
+    this.#moving = Promise.withResolvers()
+    await run().finally(() => {
+      this.#moving!.resolve()
+      this.#moving = undefined
+    })
+    // The pauses that have just ended may leave more to do.
+    await run()
   }
 
   async #until<Value>(promise: Promise<Value>, withinMs: number): Promise<Value> {

@@ -1,12 +1,18 @@
 import { expect, test } from 'vitest'
 import { JoinedRotation } from '#actors/log/append/joined-rotation.js'
 
-/** The partitions of each callback's records, in turns whose callbacks append this many records without a key. */
-function partitionsOf(partitions: number, turns: number[][]): string[] {
+/** A rotation whose load has lasted long enough for common partitions. */
+function loaded(partitions: number): JoinedRotation {
   const rotation = new JoinedRotation()
+  partitionsOf(partitions, [Array(16 * partitions - 1).fill(0)], rotation)
+  return rotation
+}
+
+/** The partitions of each callback's records, in turns whose callbacks append this many records without a key. */
+function partitionsOf(partitions: number, turns: number[][], rotation = loaded(partitions)): string[] {
   let next = 0
   return turns.flatMap((callbacks, turn) => {
-    if (turns[turn - 1]?.length > 1) next = rotation.enter(next)
+    if (turns[turn - 1]?.length > 1) next = rotation.enter(next, partitions)
     const used = callbacks.map((records) => {
       const chosen = Array.from({ length: records }, (_, record) => (next + record) % partitions)
       next = rotation.rewind((next + records) % partitions, partitions)
@@ -23,6 +29,16 @@ test('turns of one callback rotate as always', () => {
 
 test('further callbacks begin at a common partition', () => {
   expect(partitionsOf(8, [[1, 1, 1], [2, 2], [1], [1]]).join()).toBe('0,1,1,12,12,1,1')
+})
+
+test('a load first rotates as always, and so does the next one after a gap', () => {
+  const rotation = new JoinedRotation()
+  const burst = () => partitionsOf(2, [Array(36).fill(1)], rotation).join('')
+  expect(burst()).toBe(`${'01'.repeat(16)}0000`)
+  rotation.begin(100)
+  expect(burst()).toContain('1'.repeat(16))
+  rotation.begin(201)
+  expect(burst().slice(0, 32)).toBe('01'.repeat(16))
 })
 
 test.each([

@@ -71,6 +71,20 @@ test('pauses of reading delay no output beyond its bound, and lose no record', a
     expect([...counts.faults.keys()].sort()).toEqual(['the sink has paused', 'the stage has paused'])
 })
 
+test('in the test kit, a pause ends when the clock stops, so settle delivers a full batch', () =>
+  withTestKit(async (kit) => {
+    const topic = await kit.walrus.topic<number>('in', { codec: 'json' })
+    const sizes: number[] = []
+    void topic.consumer('sink').eachBatch(({ length }) => sizes.push(length), { recordsMax: 100, waitMs: 1000 })
+    for (const value of [1, 2, 3]) {
+      await topic.append(value)
+      await kit.advance(1)
+    }
+    await topic.appendBatch(Array(97).fill(4))
+    await kit.settle()
+    expect(sizes).toEqual([100])
+  }))
+
 test('a sink pauses until its batch is due or could be full, but not between rare records', () => {
   const batch = { filled: 0.01, ageMs: 10, leftMs: 190, gapMs: 1 }
   expect(fillPauseMs(batch)).toBe(FILL_PAUSE_MS_MAX)

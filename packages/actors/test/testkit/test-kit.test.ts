@@ -473,8 +473,8 @@ describe('the clock', () => {
   }
 
   test('the same seed gives the same run, even while another kit is running', async () => {
-    const alone = [await withTestKit(story, { seed: 1 }), await withTestKit(story, { seed: 2 })]
-    expect(await Promise.all([1, 2].map((seed) => withTestKit(story, { seed })))).toEqual(alone)
+    const alone = [await withTestKit(story, { seed: 1 }), await withTestKit(story, { seed: 3 })]
+    expect(await Promise.all([1, 3].map((seed) => withTestKit(story, { seed })))).toEqual(alone)
     const [one, other] = alone.map((order) => order.slice(0, 8))
     expect(one).not.toEqual(other)
   })

@@ -1,12 +1,15 @@
 import { partitionAfter } from './partitioner.js'
 
-/** Few enough that a burst of requests still reaches all of a group's consumers. */
 const CALLBACKS_PER_PARTITION = 16
+/** A load has ended if no appends overlap for this long. */
+const LOAD_GAP_MS = 100
 
 /**
  * Decides where records without a key go while a producer joins its appends. Within a callback they rotate as always, but the callbacks
  * begin at a common partition, or few of them would meet in a batch. Every partition has that role for equally many callbacks, whatever
- * the sizes of the turns. Each method takes the partition of the next record, and returns the one to use instead. Pure.
+ * the sizes of the turns. A load first rotates as always for one such round, so that a short burst still reaches all of a group's consumers.
+ *
+ * The methods that take the partition of the next record return the one to use instead. Pure.
  */
 export class JoinedRotation {
   /** The common partition. */
@@ -14,8 +17,17 @@ export class JoinedRotation {
   #callbacksLeft = CALLBACKS_PER_PARTITION
   /** Where the producer's own rotation continues. Undefined unless its callbacks begin at `#first`. */
   #own: number | undefined
+  /** The callbacks of this load, and when its last turn began. */
+  #callbacks = 0
+  #beganMs = 0
 
-  enter(next: number): number {
+  begin(nowMs: number): void {
+    if (nowMs - this.#beganMs > LOAD_GAP_MS) this.#callbacks = 0
+    this.#beganMs = nowMs
+  }
+
+  enter(next: number, partitions: number): number {
+    if (this.#own === undefined && this.#callbacks < CALLBACKS_PER_PARTITION * partitions) return next
     this.#own ??= next
     this.#first ??= next
     return this.#first
@@ -27,7 +39,8 @@ export class JoinedRotation {
       this.#first = partitionAfter(this.#first!, partitions)
       this.#callbacksLeft = CALLBACKS_PER_PARTITION
     }
-    return this.enter(next)
+    this.#callbacks++
+    return this.enter(next, partitions)
   }
 
   leave(next: number, partitions: number): number {

@@ -58,7 +58,8 @@ export class Joining implements JoiningProducer {
 
   maybeBegin(): void {
     this.mayBegin = false
-    if (!this.isAwaited && performance.now() - this.#idleSinceMs > WAVE_MS) {
+    const nowMs = performance.now()
+    if (!this.isAwaited && nowMs - this.#idleSinceMs > WAVE_MS) {
       this.#wasShared = false
       return
     }
@@ -68,7 +69,9 @@ export class Joining implements JoiningProducer {
     topic.end.add(this)
     this.isOn = true
     this.#callbacks = 0
-    if (this.#wasShared) this.#writer.nextPartition = this.#rotation.enter(this.#writer.nextPartition)
+    const writer = this.#writer
+    this.#rotation.begin(nowMs)
+    if (this.#wasShared) writer.nextPartition = this.#rotation.enter(writer.nextPartition, writer.lanes.length)
   }
 
   /** Call in a microtask after an append. A tick that is queued there runs once all the callback's promises have settled. */

@@ -4,7 +4,7 @@ import { isEmptyObject } from '../common/call-options.js'
 
 /** Options of `topic.producer`. */
 export type ProducerOptions = {
-  /** All records go to this partition. Default: the key chooses, and records without a key go round-robin. */
+  /** All records go to this partition. Default: the key chooses, and records without a key rotate through all. */
   partition?: number | undefined
   /**
    * Makes the producer idempotent: retried records are stored once. A new producer with the same `producerId` fences the earlier one, and
