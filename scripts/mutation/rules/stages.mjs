@@ -39,7 +39,7 @@ export const STAGE_RULES = [
   ]),
   inDeliveries("in a stage's thread", 'no pause follows the commit of a lone record', [
     'cursor/retry-scheduler',
-    '(«this.#ended - this.#begun - 1»)',
-    'this.#ended - this.#begun',
+    '(«attempts - 1»)',
+    'attempts',
   ]),
 ]

@@ -69,7 +69,7 @@ export class ConnectedProgram {
 
   #thread(program: Program): SimulatedThread {
     const { world, wakeMs } = this.#setting
-    const { nowMs, after, random } = program.machine
+    const { nowMs, after, soon, random } = program.machine
     const posted: (() => void)[] = []
     const waitWhile = (words: Int32Array, at: number, value: number): Promise<void> =>
       new Promise((resolve) =>
@@ -80,7 +80,7 @@ export class ConnectedProgram {
         ),
       )
     return {
-      machine: { nowMs, after, random, waitWhile: this.#setting.waitWhile ?? waitWhile },
+      machine: { nowMs, after, soon, random, waitWhile: this.#setting.waitWhile ?? waitWhile },
       post(action) {
         posted.push(action)
         after(wakeMs(), () => posted.shift()!())

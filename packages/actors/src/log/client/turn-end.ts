@@ -1,5 +1,5 @@
 import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
-import { setImmediate } from '../../runtime/timers.js'
+import type { Machine } from '../common/machine.js'
 
 /** A producer whose open batches wait for further appends. */
 export interface JoiningProducer {
@@ -9,12 +9,17 @@ export interface JoiningProducer {
 
 /** Publishes the batches that one thread's producers have kept open, at the end of the event loop's turn. */
 export class TurnEnd {
+  readonly #machine: Pick<Machine, 'soon'>
   readonly #producers: JoiningProducer[] = []
   #isDue = false
 
+  constructor(machine: Pick<Machine, 'soon'>) {
+    this.#machine = machine
+  }
+
   add(producer: JoiningProducer): void {
     this.#producers.push(producer)
-    if (!this.#isDue) setImmediate(this.#onTurnEnd)
+    if (!this.#isDue) this.#machine.soon(this.#onTurnEnd)
     this.#isDue = true
   }
 

@@ -4,10 +4,12 @@ import { BroadcastChannel } from 'node:worker_threads'
 import type { Clock } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { waitWhile } from '../../runtime/lanes/doorbell.js'
-import { after, performance } from '../../runtime/timers.js'
+import { after, performance, setImmediate } from '../../runtime/timers.js'
 
 /** The clock, randomness and waits that a log's threads use. Simulations pass their own. */
 export interface Machine extends Pick<Clock, 'nowMs' | 'after' | 'random'> {
+  /** Calls the action at the end of the event loop's turn, and keeps the process alive until then. */
+  soon(action: () => void): void
   waitWhile: typeof waitWhile
   /** Reaches the thread that has opened the same name. Without it, entities use no relay. */
   openChannel?: ((name: string, onMessage: (message: unknown) => void) => ThreadChannel) | undefined
@@ -27,6 +29,7 @@ const RANDOM_VALUES = 2 ** 48
 export const thisMachine: Machine = {
   nowMs: () => performance.now(),
   after,
+  soon: (action) => void setImmediate(action),
   random: () => randomBytes(6).readUIntBE(0, 6) / RANDOM_VALUES,
   waitWhile,
   openChannel(name, onMessage) {

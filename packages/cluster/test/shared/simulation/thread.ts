@@ -16,7 +16,8 @@ export class Thread implements Owner, SimulatedThread {
 
   constructor(clock: VirtualClock, random: Random) {
     const after = (ms: number, action: () => void) => clock.afterFor(this, ms, action)
-    this.machine = { nowMs: clock.nowMs, dateMs: clock.dateMs, random, after, waitWhile }
+    const soon = (action: () => void): void => void after(0, action)
+    this.machine = { nowMs: clock.nowMs, dateMs: clock.dateMs, random, after, soon, waitWhile }
   }
 
   readonly post = (action: () => void): void => {
