@@ -28,8 +28,9 @@ async function withPrograms(ways: Partial<Ways> = {}) {
 test('two lagging readers split their reads evenly between the followers, and do not use the leader', async () => {
   const { world, programs, place, producer, done, holderOf } = await withPrograms()
   const rounds = 16
-  for (let round = 0; round < rounds; round++)
-    await done(Promise.all(Array.from({ length: 32 }, () => append(producer, 'x'.repeat(100)))))
+  // With a timestamp, each record is a batch of its own.
+  const appendAlone = () => producer.appendBatch(['x'.repeat(100)], { timestamp: Date.now() })
+  for (let round = 0; round < rounds; round++) await done(Promise.all(Array.from({ length: 32 }, appendAlone)))
   await world.pass(500)
   const end = 1 + rounds * 32
   const read = vi.spyOn(Replica.prototype, 'read')
