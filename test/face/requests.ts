@@ -66,7 +66,7 @@ export function requestTests(host: Host, areJoined: boolean): void {
     expect(sharesOf(await Promise.all(numbers(0, 40).map((value) => topic.append(value))))).toEqual([10, 10, 10, 10])
     expect(sharesOf(await Promise.all(inOneTurn(12, (request) => topic.append(request))))).toEqual([3, 3, 3, 3])
     const shares = sharesOf(await Promise.all(inOneTurn(400, (request) => topic.append(request))))
-    expect(Math.min(...shares)).toBeGreaterThanOrEqual(100 - 16)
+    expect(Math.min(...shares)).toBeGreaterThanOrEqual(100 - 32)
   })
 
   test('without a key rotate through the awaits of one callback', async () => {

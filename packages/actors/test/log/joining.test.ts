@@ -33,10 +33,10 @@ test('further callbacks begin at a common partition', () => {
 
 test('a load first rotates as always, and so does the next one after a gap', () => {
   const rotation = new JoinedRotation()
-  const burst = () => partitionsOf(2, [Array(36).fill(1)], rotation).join('')
+  const burst = () => partitionsOf(2, Array(3).fill(Array(12).fill(1)), rotation).join('')
   expect(burst()).toBe(`${'01'.repeat(16)}0000`)
   rotation.begin(100)
-  expect(burst()).toContain('1'.repeat(16))
+  expect(burst()).toBe(`${'0'.repeat(24)}${'1'.repeat(12)}`)
   rotation.begin(201)
   expect(burst().slice(0, 32)).toBe('01'.repeat(16))
 })

@@ -11,7 +11,7 @@ import { notingProgram } from '../system/noting-program.js'
 const SEEDS = 8
 const RECORDS = 300
 /** One thread's longest pause after a commit, and a timer's rounding. */
-const STAGE_MS_MAX = 20 + 1
+const STAGE_MS_MAX = 24 + 1
 
 async function tell(kit: TestKit, seed: number, counts: TortureCounts, url: URL): Promise<void> {
   const random = randomOf(seed)

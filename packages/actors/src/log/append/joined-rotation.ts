@@ -6,15 +6,17 @@ const LOAD_GAP_MS = 100
 
 /**
  * Decides where records without a key go while a producer joins its appends. Within a callback they rotate as always, but the callbacks
- * begin at a common partition, or few of them would meet in a batch. Every partition has that role for equally many callbacks, whatever
- * the sizes of the turns. A load first rotates as always for one such round, so that a short burst still reaches all of a group's consumers.
+ * begin at a common partition, or few of them would meet in a batch. That role moves on between two turns, by deficit round robin, so every
+ * partition has it for equally many callbacks. A load first rotates as always for one round, so that a short burst still reaches all of a
+ * group's consumers.
  *
  * The methods that take the partition of the next record return the one to use instead. Pure.
  */
 export class JoinedRotation {
   /** The common partition. */
   #first: number | undefined
-  #callbacksLeft = CALLBACKS_PER_PARTITION
+  /** By partition: the callbacks that have begun there, less those that it was due in its past rounds. */
+  readonly #served: number[] = []
   /** Where the producer's own rotation continues. Undefined unless its callbacks begin at `#first`. */
   #own: number | undefined
   /** The callbacks of this load, and when its last turn began. */
@@ -35,10 +37,8 @@ export class JoinedRotation {
 
   /** Call at the end of a callback. */
   rewind(next: number, partitions: number): number {
-    if (this.#own !== undefined && next !== this.#first && --this.#callbacksLeft === 0) {
-      this.#first = partitionAfter(this.#first!, partitions)
-      this.#callbacksLeft = CALLBACKS_PER_PARTITION
-    }
+    const first = this.#first!
+    if (this.#own !== undefined && next !== first) this.#served[first] = (this.#served[first] ?? 0) + 1
     this.#callbacks++
     return this.enter(next, partitions)
   }
@@ -48,6 +48,10 @@ export class JoinedRotation {
     if (own === undefined) return next
     this.rewind(next, partitions)
     this.#own = undefined
+    for (let first = this.#first!; this.#served[first] >= CALLBACKS_PER_PARTITION; first = this.#first) {
+      this.#served[first] -= CALLBACKS_PER_PARTITION
+      this.#first = partitionAfter(first, partitions)
+    }
     return own
   }
 }
