@@ -60,10 +60,11 @@ export interface ThreadUsage {
 }
 
 /** Returns a function that reports what each thread of the process has used since this call. Linux only. */
-export function threadUsageSince(processId: number): () => ThreadUsage[] {
+export function threadUsageSince(processId: number): () => (ThreadUsage & { id: string })[] {
   const before = readThreadUsage(processId)
   return () =>
     Array.from(readThreadUsage(processId), ([thread, { nanoseconds, switches }]) => ({
+      id: thread,
       nanoseconds: nanoseconds - (before.get(thread)?.nanoseconds ?? 0),
       switches: switches - (before.get(thread)?.switches ?? 0),
     }))
@@ -85,6 +86,10 @@ function readThreads<Value>(processId: number, file: string, parse: (text: strin
 /** The name of each thread of the process, by its id. Linux only. */
 export const readThreadNames = (processId: number): Map<string, string> =>
   readThreads(processId, 'comm', (text) => text.trimEnd())
+
+/** How many bytes each thread of the process has written to files and sockets, by its id. Linux only. */
+export const readThreadWrites = (processId: number): Map<string, number> =>
+  readThreads(processId, 'io', (text) => Number(/wchar: (\d+)/.exec(text)![1]))
 
 /** What each thread of the process has used so far, by its id. */
 export function readThreadUsage(processId: number): Map<string, ThreadUsage> {

@@ -157,9 +157,8 @@ describe('npm run bench', () => {
   it("compares the example's pipeline with one on Redis", { tags: 'deep', timeout: 300_000 }, async () => {
     const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.01', '--only', 'pipeline')
     const { figures } = JSON.parse(stdout)
-    expect(figures).toMatchObject(
-      ['stored-1', 'accepted-1', 'stored-100', 'accepted-100'].map((name) => ({ name: `pipeline/${name}` })),
-    )
+    const rates = [1, 100].flatMap((visits) => ['stored', 'accepted', 'ceiling'].map((kind) => `${kind}-${visits}`))
+    expect(figures).toMatchObject([...rates, 'cpu-at-1000', 'cpu-at-10'].map((name) => ({ name: `pipeline/${name}` })))
     for (const { ratio } of figures) expect(ratio).toBeGreaterThan(0)
     expect(await readdir(directory)).toEqual([])
   })

@@ -1,5 +1,5 @@
 import type { CallRounds } from '../cases/actors-calls.js'
-import type { PipelineLoad } from '../cases/pipeline.js'
+import type { PipelineLoads } from '../cases/pipeline.js'
 import type { QueueRun } from '../queues/compare.js'
 import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
@@ -22,7 +22,7 @@ export interface Results {
   }
   peers: PeerResults[]
   /** Only `--headline` measures these three. */
-  pipeline?: Part<PipelineLoad[]> | undefined
+  pipeline?: Part<PipelineLoads> | undefined
   calls?: Part<CallRounds> | undefined
   jobs?: JobResults | undefined
 }

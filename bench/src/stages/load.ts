@@ -14,13 +14,18 @@ export interface Load {
   visitsPerRequest: number
   /** The visits get consecutive ids from this one. */
   firstId: number
+  /** Requests per second. Default: as many as the server answers. */
+  rate?: number | undefined
 }
 
-/** Each connection sends its next request once the last is answered. Rejects at any answer but 202. */
-export async function postVisits({ port, connections, requests, visitsPerRequest, firstId }: Load): Promise<void> {
+/** Each connection has one request at a time. Resolves to how many milliseconds each answer took. Rejects at any answer but 202. */
+export async function postVisits(load: Load): Promise<number[]> {
+  const { port, connections, requests, visitsPerRequest, firstId, rate = Number.POSITIVE_INFINITY } = load
+  const startMs = performance.now()
+  const answersMs: number[] = []
   let sent = 0
-  function nextRequest(): string {
-    const first = firstId + visitsPerRequest * sent++
+  function requestOf(number: number): string {
+    const first = firstId + visitsPerRequest * number
     const body = JSON.stringify(Array.from({ length: visitsPerRequest }, (_, at) => eventOf(first + at)))
     return `POST /visits HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}${END_OF_HEAD}${body}`
   }
@@ -28,11 +33,22 @@ export async function postVisits({ port, connections, requests, visitsPerRequest
     new Promise<void>((resolve, reject) => {
       const socket = createConnection({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1')
       let response = ''
+      let sentMs: number | undefined
+      function send(number: number): void {
+        sentMs = performance.now()
+        socket.write(requestOf(number))
+      }
       function next(): void {
+        const nowMs = performance.now()
+        if (sentMs !== undefined) answersMs.push(nowMs - sentMs)
         response = ''
-        if (sent < requests) return void socket.write(nextRequest())
-        resolve()
-        socket.destroy()
+        if (sent === requests) {
+          resolve()
+          return void socket.destroy()
+        }
+        const waitMs = startMs + (1000 * sent) / rate - nowMs
+        if (waitMs > 0) setTimeout(send, waitMs, sent++)
+        else send(sent++)
       }
       socket.on('connect', next).on('error', reject)
       socket.on('close', () => reject(new Error('the server has closed a connection')))
@@ -44,4 +60,5 @@ export async function postVisits({ port, connections, requests, visitsPerRequest
       })
     })
   await Promise.all(Array.from({ length: connections }, runConnection))
+  return answersMs
 }

@@ -87,11 +87,17 @@ const partOf = <Runs>(runs: Runs) => ({ machine: someResults().machine, versions
 /** A pipeline that accepts faster than Redis, but stores more slowly with one visit per request. */
 export function somePipeline(): NonNullable<Results['pipeline']> {
   const cpu = { client: 1, web: 2, main: 3, redis: 4 }
-  const runs = (storedRate: number, acceptedRate: number) => [0, 1, 2].map(() => ({ storedRate, acceptedRate, cpu }))
-  return partOf([
-    { visitsPerRequest: 1, rounds: { walrus: runs(500, 4000), redis: runs(1000, 2000) } },
-    { visitsPerRequest: 100, rounds: { walrus: runs(3000, 4000), redis: runs(1000, 2000) } },
-  ])
+  const runs = (storedRate: number, acceptedRate: number) =>
+    [0, 1, 2].map(() => ({ storedRate, acceptedRate, cpu, serial: { sink: 1.5 } }))
+  const paced = (cpuPercent: number) => [0, 1, 2].map(() => ({ cpuPercent, answerMs: 2 }))
+  const ceiling = runs(5000, 5000)
+  return partOf({
+    full: [
+      { visitsPerRequest: 1, rounds: { walrus: runs(500, 4000), redis: runs(1000, 2000), ceiling } },
+      { visitsPerRequest: 100, rounds: { walrus: runs(3000, 4000), redis: runs(1000, 2000), ceiling } },
+    ],
+    light: [{ rate: 10, rounds: { walrus: paced(12), redis: paced(4) } }],
+  })
 }
 
 /** Calls in which Walrus's figure is twice piscina's, except for the rate beside a busy process. */

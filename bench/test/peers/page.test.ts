@@ -66,7 +66,9 @@ describe('the benchmark page', () => {
 
   it('marks a lower rate or a longer time of the pipeline and the calls as a loss', () => {
     const text = page({ ...someResults(), pipeline: somePipeline(), calls: someCalls() })
-    expect(text).toContain('| 1 | Walrus | 500 | **0.50** (0.50 to 0.50) | 4,000 |')
+    expect(text).toContain('| 1 | Walrus | 500 | **0.50** (0.50 to 0.50) | 0.10 (0.10 to 0.10) | 4,000 |')
+    expect(text).toContain('| 10 | Walrus | 12.0 | **3.00** (3.00 to 3.00) | 2.00 |')
+    expect(text).toContain('| Walrus | sink | 6.00 | 6.00 |')
     expect(text).toContain('| 100 | Walrus | 3,000 | 3.00 (3.00 to 3.00) |')
     expect(text).toContain('| calls/s | 200 | 100 | 50.0 | 2.00 (2.00 to 2.00) |  | 4.00 (4.00 to 4.00) |')
     expect(text).toContain(

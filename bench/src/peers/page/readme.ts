@@ -82,7 +82,7 @@ function rowOf(title: string, rates: number[], rivals: Record<string, number[]>)
 }
 
 function pipelineRows({ pipeline }: Results): Row[] {
-  return (pipeline?.runs ?? []).map(({ visitsPerRequest: count, rounds }) => {
+  return (pipeline?.runs.full ?? []).map(({ visitsPerRequest: count, rounds }) => {
     const [ours, theirs] = [rounds.walrus, rounds.redis].map((runs) => runs.map(({ storedRate }) => storedRate))
     const title =
       count === 1 ? 'A pipeline from HTTP to SQLite, one record per request' : `The same with ${count} per request`
