@@ -2,8 +2,8 @@
 export const NON_RETRYABLE = 'walrusNonRetryable'
 
 /**
- * Throw it, or an instance of a subclass, in a job's handler to fail the job now, whatever `retryMs` says. As another error's `cause`, it has no
- * effect.
+ * Throw it, or an instance of a subclass, in any handler to make this attempt of a job or a record its last, whatever `retryMs` says. A batch is
+ * split first, until the record is alone. As another error's `cause`, it has no effect.
  *
  * @example
  * ```js
@@ -29,3 +29,12 @@ Object.defineProperty(NonRetryableError.prototype, 'name', {
   writable: true,
   configurable: true,
 })
+
+export function isNonRetryable(error: unknown): boolean {
+  try {
+    return NON_RETRYABLE in (error as object)
+  } catch {
+    // A handler can throw anything.
+    return false
+  }
+}
