@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import { CAUSES_MAX, WalrusError, type WalrusErrorCode } from './errors.js'
-import { errorsOf, fieldsOf, isError } from './is-error.js'
+import { errorsOf, fieldsOf, isError, suppressedBy } from './is-error.js'
 
 /** An error serialized for another thread or a socket. `postMessage` and comlink would drop `code` and other own properties. */
 export interface EncodedError {
@@ -14,6 +14,8 @@ export interface EncodedError {
   errors?: EncodedError[]
   /** `errors` is an ordinary field, as in the errors of validators. */
   hasErrorsField?: true
+  /** Set for a `SuppressedError`: the error that came first, and that of the disposal. */
+  suppressed?: EncodedError[]
   /** What the error's own `toString` puts before its message, as in Node's `TypeError [ERR_INVALID_ARG_TYPE]: `. */
   prefix?: string
   /** Set for an object that is not an error. `message` then shows it, and `details` has its primitive fields. */
@@ -42,6 +44,7 @@ function encode(error: unknown, depth: number): EncodedError {
   const hasErrorsField = errorsOf(error) === undefined && Array.isArray(field)
   const errors = hasErrorsField ? field.slice(0, CAUSES_MAX) : errorsOf(error)
   const prefix = prefixOf(error)
+  const suppressed = depth < CAUSES_MAX ? suppressedBy(error) : []
   return {
     name: String(error.name),
     message: String(error.message),
@@ -55,6 +58,7 @@ function encode(error: unknown, depth: number): EncodedError {
         errors: errors.map((one) => encodeError(one, CAUSES_MAX - 1)),
         ...(hasErrorsField && { hasErrorsField }),
       }),
+    ...(suppressed.length > 0 && { suppressed: suppressed.map((one) => encodeError(one, depth + 1)) }),
     ...(prefix !== undefined && { prefix }),
   }
 }
@@ -104,7 +108,10 @@ export function decodeError(encoded: EncodedError): Error {
   return error
 }
 
-function decodeOther({ message, errors, hasErrorsField }: EncodedError, options: ErrorOptions | undefined): Error {
+function decodeOther(encoded: EncodedError, options: ErrorOptions | undefined): Error {
+  const { message, errors, hasErrorsField, suppressed } = encoded
+  if (suppressed?.length === 2)
+    return new SuppressedError(decodeThrown(suppressed[1]), decodeThrown(suppressed[0]), message)
   if (errors === undefined) return new Error(message, options)
   const inner = errors.map(decodeThrown)
   return hasErrorsField

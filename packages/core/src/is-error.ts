@@ -12,6 +12,12 @@ export function errorsOf(error: Error): readonly unknown[] | undefined {
   return errors !== undefined && !errors.enumerable && Array.isArray(errors.value) ? errors.value : undefined
 }
 
+/** The two errors of a `SuppressedError`, which `await using` throws: the one that came first, and that of the disposal. Empty for anything else. */
+export function suppressedBy(thrown: unknown): readonly unknown[] {
+  const { name, suppressed, error } = (thrown ?? {}) as Record<string, unknown>
+  return name === 'SuppressedError' && 'suppressed' in (thrown as object) ? [suppressed, error] : []
+}
+
 /** An error's own primitive properties, such as `code`, `path` and `status`. Excludes its name, message and stack. */
 export function fieldsOf(error: Error): Record<string, string | number | boolean> {
   const fields: Record<string, string | number | boolean> = {}

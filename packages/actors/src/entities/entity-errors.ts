@@ -1,7 +1,7 @@
 // The errors with which an entity refuses a message.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import { errorText } from '../log/groups/dead-letters.js'
+import { errorText } from '../log/handlers/error-text.js'
 import { encodeInPool, encodeKept } from './entity-type.js'
 import type { KeyEntry } from './storage/entry.js'
 

@@ -1,9 +1,10 @@
 // Between a worker's thread and the thread of one of its jobs.
 //
-//   worker:  `load`, once; then `run`, one at a time; `abort`, after which the thread is ended
+//   worker:  `load`, once; then `run` or `runBatch`, one at a time; `abort`, after which the thread is ended
 //   job:     `progress` and `save`, at any time. They name their call, because a handler can use its context after it has returned
 
 import type { Codec, EncodedError } from '@walrus-log/core'
+import type { EncodedResults } from '../log/queue/batch-context.js'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import type { ModuleRunner, ModuleUser } from './handler-thread.js'
@@ -29,8 +30,13 @@ export type Thrown = EncodedError | string | number | boolean | null | undefined
 /** What `encodeResult` has returned, the delay of `postpone`, or what the handler has thrown. */
 export type Answer = Uint8Array | null | Error | number | [thrown: Thrown]
 
+export type SentBatchJob = [id: string, tenant: string | null, attempt: number, input: Uint8Array | null]
+
+export type BatchAnswer = { results: NonNullable<EncodedResults> | null } | [thrown: Thrown]
+
 export interface JobRunner extends ModuleRunner {
   run(...start: JobStart): Promise<Answer>
+  runBatch(jobs: SentBatchJob[]): Promise<BatchAnswer>
   abort(reason: Error): void
 }
 

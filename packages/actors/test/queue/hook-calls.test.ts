@@ -38,7 +38,7 @@ test.for(['before', 'after'])('a running job is not blamed if a hook blocks %s a
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BLOCK_MS)
   }
   const options = checkWork(() => {}, { onDone }, 'jobs')
-  const room = new RoomWait({ client: topic.parts.client } as never)
+  const room = new RoomWait(topic.parts as never)
   const host = { topic: 'jobs', codec: CODECS.json, options, watch, room, wordAt: -1, isCausedByShutdown: () => false }
   const done: SentJob = {
     job: 1,

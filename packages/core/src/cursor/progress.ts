@@ -1,5 +1,5 @@
 import { assert } from '../errors.js'
-import { type Cursor, type CursorMarks, cursorWithin } from './marks.js'
+import { type Cursor, type CursorMarks, cursorWithin, OPEN_RECORDS_MAX } from './marks.js'
 
 /** When a consumer's cursors are made durable. */
 export type CheckpointPolicy = 'each' | { every: number } | 'manual'
@@ -17,7 +17,7 @@ interface Position {
   durable: number
   /** While this equals `handled`, no record was handed out since the durable commit: the cursor has only skipped offsets. */
   skippedTo: number
-  /** The cursor's marks when the partition was granted. Only `each` uses them, and the next commit drops them. */
+  /** The cursor's marks when the partition was granted. `each` takes them over. Otherwise the next commit drops them, unless the consumer `keepsMarks`. */
   marks: CursorMarks | undefined
 }
 
@@ -26,6 +26,19 @@ const NO_OFFSET = -1
 
 const hasUncommitted = ({ handled, durable, skippedTo }: Position): boolean =>
   handled !== durable && handled !== skippedTo
+
+const NO_MARKS: CursorMarks = { end: 0, open: [], retries: [], failed: 0, dead: 0 }
+
+/** The marks that show a sink's retries and totals. They never say that a record after `handled` is handled. */
+function shownMarks(handled: number, marks: CursorMarks): CursorMarks | undefined {
+  const { failed, dead } = marks
+  const retries: number[] = []
+  for (let at = 0; at < marks.retries.length && marks.retries[at] < handled + OPEN_RECORDS_MAX; at += 3)
+    if (marks.retries[at] >= handled) retries.push(marks.retries[at], marks.retries[at + 1], marks.retries[at + 2])
+  if (retries.length + failed === 0) return undefined
+  const end = retries.length === 0 ? handled : retries.at(-3)! + 1
+  return { end, open: end === handled ? [] : [handled, end], retries, failed, dead }
+}
 
 /** A commit in flight, whose cursors are written together. */
 export interface CursorCommit {
@@ -60,6 +73,8 @@ export class ConsumerProgress {
    * Records then count as handled only after `handleAll`, and any number of them may be redelivered.
    */
   isStreamed = false
+  /** Set for `eachBatch`, whose cursors show its failures. */
+  keepsMarks = false
 
   constructor(checkpoint: CheckpointPolicy) {
     this.#checkpoint = checkpoint
@@ -126,6 +141,27 @@ export class ConsumerProgress {
     for (const position of this.#positions.values()) position.handled = position.next
   }
 
+  /**
+   * For a batch that is handled in parts: marks the partition's records before `offset` as handled, or all of them. `retries` replaces the
+   * triples of `CursorMarks`.
+   */
+  handleBefore(partition: number, offset: number | undefined, retries: number[]): void {
+    const position = this.#position(partition)
+    const { handled, next, marks = NO_MARKS } = position
+    position.handled = offset ?? next
+    assert(handled <= position.handled && position.handled <= next, 'handled only rises, up to next')
+    if (retries.length + marks.retries.length === 0) return
+    position.marks = { ...marks, retries }
+    position.begun = NO_OFFSET
+  }
+
+  countFailure(partition: number, isDeadLetter: boolean): void {
+    const position = this.#position(partition)
+    const marks = position.marks ?? NO_MARKS
+    position.marks = { ...marks, failed: marks.failed + 1, dead: marks.dead + Number(isDeadLetter) }
+    position.begun = NO_OFFSET
+  }
+
   /** Rewinds to hand out the unhandled records again. Returns the partitions that have to be reread. */
   putBack(): number[] {
     this.#handedOut = this.#handled
@@ -152,8 +188,9 @@ export class ConsumerProgress {
     const position = this.#position(partition)
     position.next = offset
     position.handled = offset
-    if (position.marks !== undefined)
-      Object.assign(position, { marks: undefined, begun: NO_OFFSET, durable: NO_OFFSET })
+    if (position.marks === undefined) return
+    const marks = this.keepsMarks ? { ...position.marks, retries: [] } : undefined
+    Object.assign(position, { marks, begun: NO_OFFSET, durable: NO_OFFSET })
   }
 
   /** How many records may be handed out now. If 0, wait for the pending commit. */
@@ -193,7 +230,9 @@ export class ConsumerProgress {
     for (const position of this.#positions.values()) {
       if (position.handled === position.begun) continue
       position.begun = position.handled
-      cursors.push({ partition: position.partition, generation: position.generation, offset: position.handled })
+      const { partition, generation, handled: offset } = position
+      const marks = this.keepsMarks && position.marks !== undefined ? shownMarks(offset, position.marks) : undefined
+      cursors.push(marks === undefined ? { partition, generation, offset } : { partition, generation, offset, marks })
     }
     this.#begun = this.#handled
     if (cursors.length > 0) return { cursors, covers: this.#begun }

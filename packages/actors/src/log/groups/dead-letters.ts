@@ -1,11 +1,11 @@
-import { inspect } from 'node:util'
-import { type Codec, ERROR_LENGTH_MAX, internStrings, isError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { type Codec, internStrings, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../append/own-producer.js'
 import { requireNotOwned } from '../append/owned-topics.js'
 import { Producer } from '../append/producer.js'
 import type { RecordOptions } from '../append/producer-options.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
+import { errorText, stackOf } from '../handlers/error-text.js'
 import { type LogRecord, REDRIVEN_HEADER } from '../read/batch.js'
 import { isControlRecord } from '../read/control-records.js'
 
@@ -180,44 +180,4 @@ export function letterHeaders(
   }
   const { [REDRIVEN_HEADER]: _earlier, ...own } = record.headers ?? {}
   return { ...own, [DEAD_LETTER_HEADER]: letter }
-}
-
-/** A long message is cut to leave room for its code and causes, but not below this length. */
-const MESSAGE_LENGTH_MIN = 500
-const CAUSES_MAX = 8
-const STACK_LENGTH_MAX = 4000
-
-/** Cuts a long message first, so that the frames fit. */
-export function stackOf(error: unknown): Pick<DeadLetter, 'stack'> {
-  try {
-    const { stack } = error as Error
-    if (typeof stack !== 'string') return {}
-    const framesAt = Math.max(stack.indexOf('\n    at '), 0)
-    const message = stack.slice(0, Math.min(framesAt, MESSAGE_LENGTH_MIN))
-    return { stack: (message + stack.slice(framesAt, framesAt + STACK_LENGTH_MAX - message.length)).toWellFormed() }
-  } catch {
-    return {}
-  }
-}
-
-/** Formats an error with its code and causes. An `AggregateError`, or an error of `fetch`, is meaningless without them. */
-export function errorText(error: unknown): string {
-  const seen = new Set<unknown>()
-  const format = (thrown: unknown): string => {
-    if (!isError(thrown)) return typeof thrown === 'string' ? thrown : inspect(thrown)
-    seen.add(thrown)
-    const { code, cause, errors } = thrown as Error & { code?: unknown; errors?: unknown }
-    const causes: string[] = []
-    for (const each of [cause, ...(Array.isArray(errors) ? errors.slice(0, CAUSES_MAX) : [])])
-      if (each !== undefined && !seen.has(each) && seen.size <= CAUSES_MAX) causes.push(format(each))
-    const message = String(thrown)
-    const hasCode = (typeof code === 'string' || typeof code === 'number') && !message.includes(String(code))
-    const suffix = `${hasCode ? ` [code ${code}]` : ''}${causes.length > 0 ? ` (${causes.join('; ')})` : ''}`
-    return `${message.slice(0, Math.max(ERROR_LENGTH_MAX - suffix.length, MESSAGE_LENGTH_MIN))}${suffix}`
-  }
-  try {
-    return format(error).slice(0, ERROR_LENGTH_MAX).toWellFormed()
-  } catch {
-    return 'something that cannot be shown'
-  }
 }

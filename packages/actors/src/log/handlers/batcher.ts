@@ -1,204 +1,247 @@
 // Joins the concurrent calls of `transform` or `work` into batches. Those engines still own each record's attempts, order, commit and dead
 // letter, and their crash guards apply unchanged.
 //
-// Invariants: an entry settles once; it is in `#waiting` or in one split; at most `parallel` splits run.
+// Invariants:
+//
+//   an entry of #entries is in #waiting or in one split, and settles once
+//   #running <= parallel, unless that was just lowered
+//   an entry that is in a call settles only when that call has ended
 
-import { type Timer, unlessAborted, whenAborted } from '@walrus-log/core'
-import { inNoContext } from '../../runtime/async-context.js'
-import { emitWarning } from '../../runtime/threads/thread-warnings.js'
-import { after, performance, setImmediate } from '../../runtime/timers.js'
-import { isLackOfRoom } from '../common/disk-room.js'
-import { summaryOf } from '../groups/each/each-options.js'
-import { Postponed, timeoutError } from '../groups/each/run.js'
-import { Evidence, Split, spread } from './split.js'
+import type { Timer } from '@walrus-log/core'
+import { after, performance } from '../../runtime/timers.js'
+import { nextTurn } from '../client/turn.js'
+import { BatchCall } from './batch-call.js'
+import type { BatchLimits } from './batch-limits.js'
+import { Evidence } from './evidence.js'
+import { Split, spread } from './split.js'
+import { pauseForOutage } from './split-calls.js'
+import { Outage } from './verdict.js'
 
-/** A batch is never smaller than this for lack of calls, because an outage shows only in several records. */
-const CALLS_MIN = 8
+/** A batch ends with the item that reaches this size, so that it fits into a message to a thread or a process. */
+const BYTES_MAX = 8 * 1024 * 1024
+/** After an outage, the record in doubt waits this many pauses. It misses the next round, because it may be what takes the database down. */
+const DOUBT_PAUSES = 3
 
 export interface BatchItem {
+  /** Unique, and the same for each attempt. */
   readonly id: string
   readonly attempt: number
+  readonly bytes: number
+}
+
+/** One call of the handler. */
+export interface Part<Item> {
+  readonly items: Item[]
   readonly signal: AbortSignal
+  /** See `Split.rankOf`. */
+  readonly rank: number
+  readonly evidence: Evidence
 }
 
-export interface BatchLimits {
-  itemsMax: number
-  waitMs: number
-  parallel: number
-  timeoutMs: number | undefined
+export interface BatchEngine<Item, Result> {
+  readonly subject: string
+  /** Read whenever a batch starts. */
+  readonly limits: BatchLimits
+  /** Resolves to a result for each item, or to none. */
+  call(part: Part<Item>): Promise<readonly Result[] | undefined>
+  /** Whether the engine will count this error against none of the call's items. */
+  isExcused(error: unknown, startedMs: number): boolean
+  /** Whether the engine starts no more calls. Call `reconsider` when this or `mayGetMore` changes. */
+  isEnding(): boolean
+  /** Whether waiting could fill a batch that has these items. */
+  mayGetMore?(items: Iterable<Item>): boolean
+  /** Whether a part must begin with this item. */
+  startsPart?: ((item: Item) => boolean) | undefined
 }
 
-interface BatcherParts<Item> extends BatchLimits {
-  subject: string
-  isShuttingDown(): boolean
-  /** May resolve to a result for each item. */
-  call(items: Item[], signal: AbortSignal): unknown
-}
-
-interface Entry<Item> {
+interface Entry<Item, Result> {
   readonly item: Item
   readonly addedMs: number
-  isSettled: boolean
-  /** Set during a call, which an aborted entry has to wait for. */
-  onAbort: (() => void) | undefined
-  resolve(result: unknown): void
-  reject(error: unknown): void
+  readonly settled: PromiseWithResolvers<Result | undefined>
+  /** Set while it is in a call. */
+  running: { call: BatchCall<unknown>; wanted: number } | undefined
+  aborted: { reason: unknown } | undefined
 }
 
-/** How many calls the engine must run at once. */
-export const callsFor = ({ itemsMax, parallel }: BatchLimits): number => Math.max(itemsMax * parallel, CALLS_MIN)
-
-const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
-
-export class Batcher<Item extends BatchItem> {
-  readonly #parts: BatcherParts<Item>
+export class Batcher<Item extends BatchItem, Result = never> {
+  readonly #engine: BatchEngine<Item, Result>
   readonly #evidence = new Evidence()
-  readonly #waiting = new Set<Entry<Item>>()
+  readonly #entries = new Map<Item, Entry<Item, Result>>()
+  /** In the order of their arrival. */
+  readonly #waiting = new Set<Item>()
   #running = 0
   #picks = 0
   #isGathering = false
   #pausedUntilMs = 0
-  /** After an outage, batches grow again from one record. Otherwise a record that causes outages would never be alone. */
+  /** After an outage, batches grow again from one item. Otherwise an item that causes outages would never be alone. */
   #size: number
+  /** Set while the next batch waits for more items, or for the end of a pause. */
   #timer: Timer | undefined
 
-  constructor(parts: BatcherParts<Item>) {
-    this.#parts = parts
-    this.#size = parts.itemsMax
+  constructor(engine: BatchEngine<Item, Result>) {
+    this.#engine = engine
+    this.#size = engine.limits.itemsMax
   }
 
-  /** Rejects with `Postponed` during an outage, with the signal's reason, or with an error that counts as an attempt. */
-  add(item: Item): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      item.signal.throwIfAborted()
-      const settling = (settle: (value: unknown) => void) => (value: unknown) => {
-        entry.isSettled = true
-        this.#waiting.delete(entry)
-        forget()
-        settle(value)
-      }
-      const entry: Entry<Item> = {
-        item,
-        addedMs: performance.now(),
-        isSettled: false,
-        onAbort: undefined,
-        resolve: settling(resolve),
-        reject: settling(reject),
-      }
-      const forget = whenAborted(item.signal, () => (entry.onAbort ?? (() => entry.reject(item.signal.reason)))())
-      this.#waiting.add(entry)
-      void this.#gather()
-    })
+  /** Rejects with an `Outage`, the reason of `abort`, an error that is excused, or one that counts as an attempt. */
+  add(item: Item): Promise<Result | undefined> {
+    const settled = Promise.withResolvers<Result | undefined>()
+    this.#entries.set(item, { item, addedMs: performance.now(), settled, running: undefined, aborted: undefined })
+    this.#waiting.add(item)
+    if (!this.#isGathering) void this.#gather()
+    return settled.promise
   }
 
-  /** Waits for a turn without a new call, because an engine spreads its starts over several. */
+  /** The signal of the item's call aborts once all of its items have. With `endsCall`, the call is given up, and its other items run again. */
+  abort(item: Item, reason: unknown, endsCall = false): void {
+    const entry = this.#entries.get(item)
+    if (entry === undefined || entry.aborted !== undefined) return
+    entry.aborted = { reason }
+    const { running } = entry
+    if (running === undefined) this.#reject(item, reason)
+    else if (endsCall) running.call.giveUp(reason)
+    else if (--running.wanted === 0) running.call.abort(reason)
+  }
+
+  isAborted(item: Item): boolean {
+    return this.#entries.get(item)?.aborted !== undefined
+  }
+
+  reconsider(): void {
+    if (this.#waiting.size > 0 && this.#running < this.#parallel && !this.#isGathering) this.#startBatches()
+  }
+
+  /** The items that have started must end, even if the worker now takes no more. */
+  get #parallel(): number {
+    return Math.max(this.#engine.limits.parallel, 1)
+  }
+
+  /** Waits for a turn without a new item, because an engine spreads its starts over several. */
   async #gather(): Promise<void> {
-    if (this.#isGathering) return
     this.#isGathering = true
-    const { waitMs, parallel } = this.#parts
-    for (let seen = -1; seen !== this.#waiting.size; await nextTurn()) seen = this.#waiting.size
+    for (let seen = -1; seen !== this.#waiting.size && seen < this.#size; await nextTurn()) seen = this.#waiting.size
     this.#isGathering = false
+    this.#startBatches()
+  }
+
+  #startBatches(): void {
     this.#timer?.cancel()
-    while (this.#running < parallel && this.#waiting.size > 0) {
-      const [oldest] = this.#waiting
-      const dueMs = Math.max(this.#waiting.size < this.#size ? oldest.addedMs + waitMs : 0, this.#pausedUntilMs)
-      const leftMs = dueMs - performance.now()
-      if (leftMs > 0) {
-        this.#timer = after(Math.ceil(leftMs), () => void this.#gather())
+    this.#timer = undefined
+    while (this.#running < this.#parallel && this.#waiting.size > 0) {
+      const nowMs = performance.now()
+      const isEnding = this.#engine.isEnding()
+      if (isEnding && nowMs < this.#pausedUntilMs) {
+        for (const item of this.#waiting) this.#reject(item, new Outage(0, undefined))
         return
       }
-      void this.#run(this.#take(this.#size))
+      const leftMs = Math.max(isEnding ? 0 : this.#fillsUntilMs(), this.#pausedUntilMs) - nowMs
+      if (leftMs > 0) {
+        this.#timer = after(Math.ceil(leftMs), () => this.#startBatches())
+        return
+      }
+      void this.#run(this.#take())
     }
   }
 
-  /** A record that has failed before runs alone, so that it does not cost its neighbours another split. */
-  #take(count: number): Entry<Item>[] {
-    const taken: Entry<Item>[] = []
-    for (const entry of this.#waiting) {
-      const isRetry = entry.item.attempt > 1
-      if (isRetry && taken.length > 0) break
-      taken.push(entry)
-      this.#waiting.delete(entry)
-      if (isRetry || taken.length === count) break
+  #fillsUntilMs(): number {
+    const { limits, mayGetMore } = this.#engine
+    if (limits.waitMs === 0 || this.#waiting.size >= this.#size || mayGetMore?.(this.#waiting) === false) return 0
+    const [oldest] = this.#waiting
+    return isRetry(oldest) ? 0 : this.#entries.get(oldest)!.addedMs + limits.waitMs
+  }
+
+  /** An item that has failed before runs alone, so that it does not cost its neighbours another split. */
+  #take(): Item[] {
+    const taken: Item[] = []
+    let bytes = 0
+    for (const item of this.#waiting) {
+      if (isRetry(item) && taken.length > 0) continue
+      taken.push(item)
+      this.#waiting.delete(item)
+      bytes += item.bytes
+      if (isRetry(item) || taken.length === this.#size || bytes >= BYTES_MAX) break
     }
     return taken
   }
 
   /** Never rejects. */
-  async #run(entries: Entry<Item>[]): Promise<void> {
+  async #run(items: Item[]): Promise<void> {
+    const { startsPart } = this.#engine
     this.#running++
-    const split = new Split(entries, { evidence: this.#evidence, idOf: ({ item }) => item.id })
-    for (let part = split.next; part !== undefined; part = split.next) {
-      const outcome = await this.#call(part)
-      if ('error' in outcome) this.#failed(split, part, outcome.error)
-      else {
-        split.succeeded()
-        this.#size = Math.min(2 * this.#size, this.#parts.itemsMax)
-        for (const [at, entry] of part.entries()) entry.resolve(outcome.results?.[at])
-      }
+    const split = new Split<Item>(items, { evidence: this.#evidence, idOf, isRetry })
+    for (;;) {
+      if (startsPart !== undefined) split.cutBefore(startsPart)
+      await this.#call(split)
+      if (split.isDone) break
       // A thread that never yields would seem blocked.
-      if (split.next !== undefined) await nextTurn()
-      split.drop(({ isSettled }) => isSettled)
+      await nextTurn()
+      split.drop((item) => !this.#entries.has(item))
+      if (split.isDone) break
     }
     this.#running--
-    void this.#gather()
+    if (this.#waiting.size > 0 && !this.#isGathering) void this.#gather()
   }
 
-  #failed(split: Split<Entry<Item>>, part: Entry<Item>[], error: unknown): void {
-    const { subject, isShuttingDown } = this.#parts
-    const aborted = part.filter(({ item }) => item.signal.aborted)
-    for (const entry of aborted) entry.reject(entry.item.signal.reason)
-    if (aborted.length > 0) return
-    // The engine counts neither as an attempt.
-    if (isLackOfRoom(error) || isShuttingDown()) {
-      for (const entry of split.left) entry.reject(error)
-      return
-    }
-    while (part.length === 1 && this.#waiting.size > 0 && split.wantsWitnesses) {
-      const witness = spread([...this.#waiting], this.#picks++)
+  async #call(split: Split<Item>): Promise<void> {
+    const engine = this.#engine
+    const items = [...split.next]
+    const entries = items.map((item) => this.#entries.get(item)!)
+    const call = new BatchCall<readonly Result[] | undefined>()
+    const running = { call, wanted: items.length }
+    for (const entry of entries) entry.running = running
+    const [rank, evidence, startedMs] = [split.rankOf(items[0].attempt), this.#evidence, performance.now()]
+    const outcome = await call.run((signal) => engine.call({ items, signal, rank, evidence }), engine.limits.timeoutMs)
+    for (const entry of entries) entry.running = undefined
+    if ('result' in outcome) {
+      split.succeeded()
+      this.#size = Math.min(2 * this.#size, engine.limits.itemsMax)
+      for (const [at, { item, settled, aborted }] of entries.entries()) {
+        this.#entries.delete(item)
+        // Its output may have been dropped.
+        if (aborted !== undefined) settled.reject(aborted.reason)
+        else settled.resolve(outcome.result?.[at])
+      }
+    } else if (entries.some(({ aborted }) => aborted !== undefined)) {
+      // The abort may be the cause, so the others run again.
+      for (const { item, aborted } of entries) if (aborted !== undefined) this.#reject(item, aborted.reason)
+    } else if (engine.isExcused(outcome.error, startedMs)) {
+      for (const item of split.unresolved) this.#reject(item, outcome.error)
+    } else this.#failed(split, outcome.error)
+  }
+
+  #failed(split: Split<Item>, error: unknown): void {
+    // The item in doubt may have been aborted during its witness's call.
+    if (!this.#entries.has(split.head[0])) return
+    if (split.next.length === 1) this.#addWitnesses(split)
+    const step = split.failed(error)
+    if (step === 'counts') this.#reject(split.head[0], split.error)
+    if (step !== 'outage') return
+    // The engine then offers other items, one of which may succeed.
+    const pauseMs = pauseForOutage(this.#engine.subject, this.#evidence, error)
+    this.#pausedUntilMs = performance.now() + pauseMs
+    this.#size = 1
+    this.#reject(split.head[0], new Outage(DOUBT_PAUSES * pauseMs, split.error))
+    const outage = new Outage(pauseMs, error)
+    for (const item of [...split.unresolved, ...this.#waiting]) this.#reject(item, outage)
+  }
+
+  #addWitnesses(split: Split<Item>): void {
+    while (split.wantsWitnesses) {
+      const fresh = [...this.#waiting].filter((item) => !isRetry(item))
+      if (fresh.length === 0) return
+      const witness = spread(fresh, this.#picks++)
       this.#waiting.delete(witness)
       split.add([witness])
     }
-    const verdict = split.failed(error)
-    if (verdict === 'counts') split.first.reject(split.error)
-    if (verdict !== 'outage') return
-    // The engine then offers other records, one of which may succeed.
-    const pauseMs = this.#evidence.nextPauseMs()
-    this.#pausedUntilMs = performance.now() + pauseMs
-    this.#size = 1
-    // The record in doubt misses the next round, because it may be what takes the database down.
-    split.first.reject(new Postponed(3 * pauseMs, split.error))
-    for (const entry of [...split.left, ...this.#waiting]) entry.reject(new Postponed(pauseMs, error))
-    maybeWarnOfOutage(subject, this.#evidence, error)
   }
 
-  async #call(part: Entry<Item>[]): Promise<{ results: unknown[] | undefined } | { error: unknown }> {
-    const { call, timeoutMs } = this.#parts
-    const [controller, giveUp] = [new AbortController(), new AbortController()]
-    let wanted = part.length
-    for (const entry of part)
-      entry.onAbort = () => --wanted === 0 && inNoContext(() => controller.abort(entry.item.signal.reason))
-    const timeOut = (): void => {
-      giveUp.abort(timeoutError(timeoutMs!))
-      inNoContext(() => controller.abort(giveUp.signal.reason))
-    }
-    const timer = timeoutMs === undefined ? undefined : after(timeoutMs, timeOut)
-    const items = part.map(({ item }) => item)
-    try {
-      const called = inNoContext(async () => call(items, controller.signal))
-      return { results: (await unlessAborted(giveUp.signal, called)) as unknown[] | undefined }
-    } catch (error) {
-      return { error }
-    } finally {
-      timer?.cancel()
-      for (const entry of part) entry.onAbort = undefined
-    }
+  /** Does nothing if the item has settled. */
+  #reject(item: Item, error: unknown): void {
+    this.#entries.get(item)?.settled.reject(error)
+    this.#entries.delete(item)
+    this.#waiting.delete(item)
   }
 }
 
-/** At the 4th and 8th pause, and so on. */
-export function maybeWarnOfOutage(subject: string, { pauses }: Evidence, error: unknown): void {
-  if (pauses < 4 || (pauses & (pauses - 1)) !== 0) return
-  const words = `every call of ${subject} fails, last with ${summaryOf(error)}; that counts as an outage, so its records wait and lose no attempt; if they are all bad, throw NonRetryableError`
-  emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
-}
+const idOf = ({ id }: BatchItem): string => id
+const isRetry = ({ attempt }: BatchItem): boolean => attempt > 1

@@ -1,5 +1,7 @@
+import { CAUSES_MAX, suppressedBy } from '@walrus-log/core'
+
 /** An own field, because an error from another thread has lost its class and its symbols. It also identifies one from another copy of the package. */
-export const NON_RETRYABLE = 'walrusNonRetryable'
+const NON_RETRYABLE = 'walrusNonRetryable'
 
 /**
  * Throw it, or an instance of a subclass, in any handler to make this attempt of a job or a record its last, whatever `retryMs` says. A batch is
@@ -30,9 +32,11 @@ Object.defineProperty(NonRetryableError.prototype, 'name', {
   configurable: true,
 })
 
-export function isNonRetryable(error: unknown): boolean {
+/** Also looks into a `SuppressedError`, which only says that a disposal has failed too. Never throws. */
+export function isNonRetryable(error: unknown, depth = 0): boolean {
   try {
-    return NON_RETRYABLE in (error as object)
+    const inner = depth < CAUSES_MAX ? suppressedBy(error) : []
+    return inner.some((one) => isNonRetryable(one, depth + 1)) || NON_RETRYABLE in (error as object)
   } catch {
     // A handler can throw anything.
     return false

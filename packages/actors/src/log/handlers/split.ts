@@ -1,185 +1,218 @@
 // Finds the bad records of a batch that has failed, for `eachBatch`, `transformBatch` and `workBatch`. Pure, and nothing of it is stored.
 //
-// A part that fails is divided, and the first piece runs next. A record that fails alone may be bad, or the database may be down. So a
-// *witness* runs next, and the record's failure counts only if the witness succeeds and the record then fails again. If no witness succeeds,
-// the failure counts only while few records are failing, because there is then no backlog to protect.
+// A part that fails is divided, and its first piece runs next. A record that fails alone may be bad, or the database may be down. So another
+// record, the *witness*, runs next, and the failure counts only if the witness succeeds and the record then fails again. If there is no witness
+// to be had, the failure counts only while few records are failing, because there is then no backlog to protect.
 //
-// Invariants: `#parts` has the unresolved items in their order; `#witness` is set only while the first part is one item that has failed alone.
+// Invariants:
+//
+//   #parts has each unresolved item once, and none of them is empty
+//   #early is a subset of those items
+//   #witness !== undefined  =>  #parts[0] is one item, which has failed alone
 
-import { backoffMs, systemErrorCode } from '@walrus-log/core'
+import { assert } from '@walrus-log/core'
+import { ITEMS_MAX } from './batch-limits.js'
+import { type Evidence, FEW } from './evidence.js'
 import { isNonRetryable } from './non-retryable-error.js'
+import { hasCode } from './verdict.js'
 
-/** If more records than this fail alone, with no success in between, that is an outage. */
-const FEW = 3
-/** A crash or a timeout is dear, so such a batch is divided into many parts at once. */
-const DEAR_PARTS = 32
-const DEAR = /^HANDLER_(CRASHED|TIMEOUT)$/
-const PAUSE_MS_MIN = 100
-const PAUSE_MS_MAX = 5000
+/** A crash or a timeout is expensive, so such a batch is divided into many parts at once. */
+const COSTLY_PARTS = 32
 /** Its multiples spread the witnesses evenly, so that one soon lies beyond any run of bad records. */
 const GOLDEN_RATIO = 0.618_033_988_75
 
+/** The first item for number 0. */
 export const spread = <Item>(items: readonly Item[], number: number): Item =>
   items[Math.floor(((number * GOLDEN_RATIO) % 1) * items.length)]
 
-/** What one handler's calls have shown, across its batches. */
-export class Evidence {
-  /** The calls that have succeeded, including empty ones. */
-  successes = 0
-  /** These three count from the last record that has succeeded. */
-  witnesses = 0
-  pauses = 0
-  readonly #failing = new Set<string>()
-
-  get isOutage(): boolean {
-    return this.#failing.size > FEW
-  }
-
-  succeeded(hadItems: boolean): void {
-    this.successes++
-    if (!hadItems) return
-    this.witnesses = 0
-    this.pauses = 0
-    this.#failing.clear()
-  }
-
-  failedAlone(id: string): void {
-    if (!this.isOutage) this.#failing.add(id)
-  }
-
-  nextPauseMs(): number {
-    return backoffMs(this.pauses++, PAUSE_MS_MIN, PAUSE_MS_MAX)
-  }
-}
-
-/** `call`: call `next` now. `outage`: pause first. `counts`: an attempt of `first` has failed with `error`. */
-export type SplitVerdict = 'call' | 'outage' | 'counts'
+/** `call`: call `next` now. `outage`: pause first. `counts`: an attempt of `head` has failed with `error`. */
+export type SplitStep = 'call' | 'outage' | 'counts'
 
 export interface SplitRules<Item> {
   evidence: Evidence
   idOf(item: Item): string
+  /** Whether the item has lost an attempt before. */
+  isRetry(item: Item): boolean
+  /** The batch is never divided, and each of its failures counts. */
+  isWhole?: boolean
   /** No item may run early, so the witness is a call without items. */
   hasEmptyWitness?: boolean
-  /** Whether a witness has to run again, because this earlier item has succeeded after it. */
-  follows?(witness: Item, earlier: Item): boolean
+  /** Whether `later` must take effect after `earlier`. A witness that has overtaken such an item runs again in its turn. */
+  follows?(later: Item, earlier: Item): boolean
 }
 
 export class Split<Item> {
-  /** The error with which `first` has last failed. */
+  /** The error with which `head` has last failed. */
   error: unknown
   readonly #rules: SplitRules<Item>
   #parts: Item[][]
   #witness: Item[] | undefined
   /** The witnesses that have succeeded. They keep their place, in case they must run again. */
   readonly #early = new Set<Item>()
-  /** `evidence.successes` when an item has last failed alone. */
-  readonly #failedAt = new Map<Item, number>()
+  /** Whether a witness was called since the last success or pause. */
   #hasSought = false
 
   constructor(items: Item[], rules: SplitRules<Item>) {
+    assert(items.length > 0 && items.length <= ITEMS_MAX, 'a batch has from 1 to ITEMS_MAX items')
     this.#parts = [items]
     this.#rules = rules
   }
 
-  /** The items of the next call. Undefined once all are resolved. */
-  get next(): Item[] | undefined {
-    if (this.#witness !== undefined) return this.#witness
-    while (this.#early.size > 0 && this.#parts.length > 0) {
-      const part = this.#parts[0]
-      while (this.#early.delete(part[0])) part.shift()
-      const earlyAt = part.findIndex((item) => this.#early.has(item))
-      if (earlyAt > 0) this.#parts.splice(1, 0, part.splice(earlyAt))
-      if (part.length > 0) break
-      this.#parts.shift()
-    }
+  get isDone(): boolean {
+    return this.#parts.length === 0
+  }
+
+  /** The first unresolved part. */
+  get head(): readonly Item[] {
     return this.#parts[0]
   }
 
-  get first(): Item {
-    return this.#parts[0][0]
+  /** The items of the next call: `head`, or its witness. */
+  get next(): readonly Item[] {
+    return this.#witness ?? this.head
   }
 
-  get isWitnessing(): boolean {
-    return this.#witness !== undefined
-  }
-
-  get left(): Item[] {
-    return this.#parts.flat().filter((item) => !this.#early.has(item))
+  /** The items that may yet have to run. */
+  get unresolved(): Item[] {
+    return this.#parts.flat() as Item[]
   }
 
   /** Whether more items would help to tell a bad record from an outage. */
   get wantsWitnesses(): boolean {
-    return !this.#rules.hasEmptyWitness && this.left.length <= FEW + 1
+    const { isWhole, hasEmptyWitness } = this.#rules
+    const count = this.#parts.reduce((sum, { length }) => sum + length, -this.#early.size)
+    return !isWhole && !hasEmptyWitness && count <= FEW + 1
+  }
+
+  /**
+   * Rises as the failure of the next call would say more about its first item: as that call gets smaller, with each attempt, and after a
+   * witness. A stage's thread makes no call whose rank is as low as that of one that has ended a thread.
+   */
+  rankOf(attempt: number): number {
+    const { evidence, idOf, isWhole } = this.#rules
+    const { length, 0: first } = this.next
+    if (isWhole) return attempt
+    return length === 1 ? ITEMS_MAX + 2 * attempt + Number(evidence.isWitnessed(idOf(first))) : ITEMS_MAX - length
+  }
+
+  /** The attempt of a call that has this rank. */
+  attemptOf(rank: number): number {
+    return this.#rules.isWhole ? rank : Math.max(Math.floor((rank - ITEMS_MAX) / 2), 1)
   }
 
   add(items: Item[]): void {
     if (items.length > 0) this.#parts.push(items)
   }
 
-  /** Only between calls. */
+  /** Ends `head` before the first of its later items that passes the test. */
+  cutBefore(startsPart: (item: Item) => boolean): void {
+    const at = this.#rules.isWhole ? -1 : this.head.findIndex((item, index) => index > 0 && startsPart(item))
+    if (at > 0) this.#parts.splice(1, 0, this.#parts[0].splice(at))
+  }
+
+  /** Resolves the items that pass the test. Only between calls. */
   drop(isGone: (item: Item) => boolean): void {
-    if (this.#parts.length > 0 && (isGone(this.first) || this.#witness?.some(isGone))) this.#witness = undefined
-    this.#parts = this.#parts.map((part) => part.filter((item) => !isGone(item))).filter((part) => part.length > 0)
+    if (this.#witness !== undefined && (this.head.some(isGone) || this.#witness.some(isGone))) this.#witness = undefined
+    for (const item of this.#early) if (isGone(item)) this.#early.delete(item)
+    this.#parts = this.#parts.map((part) => part.filter((item) => !isGone(item))).filter(({ length }) => length > 0)
+    this.#passEarly()
   }
 
-  /** Resolves `first` after `counts`. Otherwise it runs again. */
+  /** Makes the item the `head`, by itself. Only between calls. */
+  isolate(item: Item): void {
+    this.#witness = undefined
+    this.#early.delete(item)
+    const others = this.#parts.map((part) => part.filter((other) => other !== item))
+    this.#parts = [[item], ...others.filter(({ length }) => length > 0)]
+  }
+
+  /** Resolves `head` after `counts`. Otherwise it runs again. */
   shift(): void {
+    assert(this.#witness === undefined, 'no witness is due')
     this.#parts.shift()
+    this.#passEarly()
   }
 
+  /** Resolves the witnesses whose turn has come, and ends `head` before the next one. */
+  #passEarly(): void {
+    while (this.#early.size > 0) {
+      const [part] = this.#parts
+      while (this.#early.delete(part[0])) part.shift()
+      if (part.length > 0) {
+        this.cutBefore((item) => this.#early.has(item))
+        return
+      }
+      this.#parts.shift()
+    }
+  }
+
+  /** Call when `next` has succeeded. */
   succeeded(): void {
-    const { evidence, follows } = this.#rules
+    const { evidence, idOf, follows } = this.#rules
     const items = this.#witness ?? this.#parts.shift()!
-    evidence.succeeded(items.length > 0)
-    if (this.#witness !== undefined) for (const item of items) this.#early.add(item)
+    evidence.succeeded(items, idOf)
     if (follows !== undefined)
       for (const early of this.#early) if (items.some((item) => follows(early, item))) this.#early.delete(early)
+    for (const item of this.#witness ?? []) this.#early.add(item)
     this.#witness = undefined
     this.#hasSought = false
+    this.#passEarly()
   }
 
-  failed(error: unknown): SplitVerdict {
-    const { evidence, idOf } = this.#rules
-    const items = this.#witness ?? this.#parts[0]
+  /** Call when `next` has failed, and has no excuse. */
+  failed(error: unknown): SplitStep {
+    const { evidence, idOf, isRetry, isWhole, hasEmptyWitness } = this.#rules
+    const items = this.next
     const isWitness = this.#witness !== undefined
     this.#witness = undefined
-    if (items.length === 0) return 'outage'
-    if (items.length > 1) {
-      const size = Math.ceil(items.length / (DEAR.test(systemErrorCode(error)) ? DEAR_PARTS : 2))
-      const pieces = Array.from({ length: Math.ceil(items.length / size) }, (_, at) =>
-        items.slice(at * size, (at + 1) * size),
-      )
-      this.#parts = [...pieces, ...this.#parts.slice(1)]
-      return 'call'
-    }
-    const [item] = items
     if (!isWitness) this.error = error
-    if (!isWitness && isNonRetryable(error)) return 'counts'
-    const isWitnessed = (this.#failedAt.get(item) ?? evidence.successes) < evidence.successes
-    this.#failedAt.set(item, evidence.successes)
-    evidence.failedAlone(idOf(item))
-    if (isWitness || !isWitnessed) return this.#seekWitness()
-    this.#failedAt.delete(item)
+    if (isWhole) return 'counts'
+    if (items.length === 0) return 'outage'
+    if (items.length > 1) return this.#divide(hasCode(error, 'HANDLER_CRASHED', 'HANDLER_TIMEOUT') ? COSTLY_PARTS : 2)
+    const [item, id] = [items[0], idOf(items[0])]
+    if (isNonRetryable(error)) {
+      if (isWitness) this.isolate(item)
+      this.error = error
+      evidence.counted(id, true)
+      return 'counts'
+    }
+    const isWitnessed = !isWitness && evidence.isWitnessed(id)
+    evidence.failedAlone(id, isRetry(item))
+    if (!isWitnessed) return this.#seekWitness()
+    // An empty call may succeed while every record fails, as after a broken deploy.
+    evidence.counted(id, !hasEmptyWitness)
     return 'counts'
   }
 
-  #seekWitness(): SplitVerdict {
-    const { evidence, hasEmptyWitness } = this.#rules
+  #divide(count: number): SplitStep {
+    const [items, ...others] = this.#parts
+    const size = Math.ceil(items.length / count)
+    const pieces = Array.from({ length: Math.ceil(items.length / size) }, (_, at) =>
+      items.slice(at * size, (at + 1) * size),
+    )
+    this.#parts = [...pieces, ...others]
+    return 'call'
+  }
+
+  #seekWitness(): SplitStep {
+    const { evidence, idOf, hasEmptyWitness, follows } = this.#rules
     if (hasEmptyWitness) {
       this.#witness = []
       return 'call'
     }
-    const others = this.left.slice(1)
-    const untried = others.filter((item) => this.#failedAt.get(item) !== evidence.successes)
-    if (!evidence.isOutage && untried.length === 0) return 'counts'
+    const [first, ...others] = this.unresolved.filter((item) => !this.#early.has(item))
+    const untried = others.filter((item) => !evidence.isTried(idOf(item)))
+    if (!evidence.isOutage && untried.length === 0) {
+      evidence.counted(idOf(first), false)
+      return 'counts'
+    }
     // During an outage, each round has one witness.
     if (evidence.isOutage && (this.#hasSought || others.length === 0)) {
       this.#hasSought = false
       return 'outage'
     }
-    const among = untried.length > 0 ? untried : others
-    const number = evidence.witnesses++
-    this.#witness = [number < 2 ? among[0] : spread(among, number)]
+    const unrelated = follows === undefined ? untried : untried.filter((item) => !follows(item, first))
+    this.#witness = [spread([unrelated, untried, others].find(({ length }) => length > 0)!, evidence.witnesses++)]
     this.#hasSought = true
     return 'call'
   }

@@ -4,7 +4,7 @@ import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { after } from '../../runtime/timers.js'
 import { inTraceOf } from '../../runtime/tracing/records.js'
 import { isLackOfRoom } from '../common/disk-room.js'
-import { summaryOf } from '../groups/each/each-options.js'
+import { summaryOf } from '../handlers/error-text.js'
 import type { RunHost } from './job-run.js'
 import { jobInfoOf } from './job-values.js'
 import { HOOK_MS_MAX, type Notice, ON_DONE, ON_FAILED, REQUEST_JOBS_MAX, type SentJob } from './protocol/messages.js'
@@ -74,13 +74,12 @@ export class JobHooks {
       if (isHeard && problem !== undefined) this.#maybeWarn(`${name} ${problem} for job ${shown(id)}`)
       this.#onEnded()
     }
-    const repeatLater = (isRefused: boolean): void => {
+    const repeatLater = (error?: unknown): void => {
       if (hasEnded || this.#isClosed) return
       hasEnded = true
       this.#forget(call)
       this.#notices.add(key)
-      const pauseMs = room.pauseMs()
-      if (isRefused) room.noteRefusal(pauseMs)
+      const pauseMs = room.delayMs(error)
       const timer = after(pauseMs, () => this.#calls.delete(call) && this.call(sent, true))
       this.#calls.set(call, timer)
       this.#awaitsRoom = true
@@ -89,7 +88,7 @@ export class JobHooks {
     const fail = (error: unknown): void => {
       // After a failure that the shutdown may have caused, another worker repeats the call.
       const isHeard = !this.#host.isCausedByShutdown(error)
-      if (isHeard && isLackOfRoom(error)) repeatLater(true)
+      if (isHeard && isLackOfRoom(error)) repeatLater(error)
       else end(`has thrown ${summaryOf(error)}`, isHeard)
     }
     inNoContext(() => {
@@ -100,7 +99,7 @@ export class JobHooks {
         watch.look()
         const timer = after(HOOK_MS_MAX, () => {
           watch.noteStray(called)
-          if (room.hasWaitedSince(startedMs)) repeatLater(false)
+          if (room.hasWaitedSince(startedMs)) repeatLater()
           else end(`has not ended within ${HOOK_MS_MAX / 1000} s`)
         })
         this.#calls.set(call, timer)

@@ -4,6 +4,7 @@ import {
   type InFlightAttempt,
   oldestFirst,
   type RetryScheduler,
+  WalrusError,
 } from '@walrus-log/core'
 import type { LogRecord } from '../../read/batch.js'
 import { HandlerCall } from './call-signals.js'
@@ -58,4 +59,10 @@ export function findLoaded(
 ): Delivery<LogRecord> | undefined {
   const open = [...deliveries.partitions].find((each) => each.partition === partition)
   return [...(open?.loadedRecords() ?? [])].find((delivery) => delivery.offset === offset)
+}
+
+/** The error of a record that `failNow` has made a dead letter. */
+export function givenUpError(lastError: string | undefined): WalrusError {
+  const message = 'the record was given up with failNow; redrive its dead letter to try it again'
+  return new WalrusError('HANDLER_ABORTED', message, lastError === undefined ? {} : { cause: lastError })
 }

@@ -1,23 +1,27 @@
-import { performance } from '../../../runtime/timers.js'
 import { retryThroughOutage } from '../../client/outages.js'
 import { isLackOfRoom } from '../../common/disk-room.js'
-import type { RoomWaits } from './room-waits.js'
+import type { RoomPacer } from '../../handlers/room-pacer.js'
 import type { EachParts } from './run.js'
 
+export type Outlast = <Result>(attempt: () => Promise<Result>) => Promise<Result>
+
 /** Returns a function that repeats a step of a run while the disk is full, and through an outage if the consumer follows its topic. */
-export function outlastingFaults(
-  { client, options }: EachParts,
-  room: RoomWaits,
+export function outlastingFaults({ client, options }: EachParts, room: RoomPacer, isEnding: () => boolean): Outlast {
+  return (attempt) =>
+    whenRoom(room, isEnding, () => retryThroughOutage(client, () => options.follow && !isEnding(), attempt))
+}
+
+export async function whenRoom<Result>(
+  room: RoomPacer,
   isEnding: () => boolean,
-): <Result>(attempt: () => Promise<Result>) => Promise<Result> {
-  return async (attempt) => {
-    for (;;) {
-      try {
-        return await retryThroughOutage(client, () => options.follow && !isEnding(), attempt)
-      } catch (error) {
-        if (isEnding() || !isLackOfRoom(error)) throw error
-        await room.pause(performance.now())
-      }
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (isEnding() || !isLackOfRoom(error)) throw error
+      await room.pause(error)
     }
   }
 }
