@@ -1,0 +1,101 @@
+// A handler for `eachBatch` that stores each batch and its positions in one SQLite transaction. It uses only what any handler gets.
+
+import { invalidOption, shown, WalrusError } from '@walrus-log/core'
+import type { LogRecord } from '../read/batch.js'
+import type { BatchContext, DeliverBatch } from './each/batch-options.js'
+
+/** What `sqliteSink` uses of a `DatabaseSync` of `node:sqlite`. */
+export interface SqliteDatabase {
+  /** Whether a transaction is open. */
+  readonly isTransaction: boolean
+  /** Runs statements. */
+  exec(sql: string): void
+  /** Compiles a statement. */
+  prepare(sql: string): {
+    /** Runs the statement, and returns its rows. */
+    all(...parameters: (string | number)[]): object[]
+  }
+}
+
+/** A handler for `eachBatch`, made by `sqliteSink`. */
+export type SqliteSink<Value> = DeliverBatch<Value> & {
+  /** Loads the stored positions. Pass it as the option `positions`, unless the handler is a module's default export. */
+  readonly positions: () => string[]
+}
+
+const CREATE = `CREATE TABLE IF NOT EXISTS walrus_positions (
+  sink TEXT NOT NULL, part INTEGER NOT NULL, position TEXT NOT NULL, PRIMARY KEY (sink, part))`
+const SELECT = 'SELECT part, position FROM walrus_positions WHERE sink = ?'
+const REPLACE = 'REPLACE INTO walrus_positions VALUES (?, ?, ?)'
+
+/**
+ * Returns a handler for `eachBatch` that stores each record in SQLite exactly once. It calls `write` inside a transaction, which also stores the
+ * batch's positions, and is rolled back if `write` throws. They are kept in the table `walrus_positions (sink, part, position)`, which it creates.
+ *
+ * A call throws `CONSUMER_FENCED` if the database is no longer at the batch's start. The consumer then continues where the database is.
+ *
+ * @param database An open `DatabaseSync`. Give it a `timeout` if other connections write to it.
+ * @param name Tells this sink's positions from those of other topics and groups in the same database.
+ * @param write Writes at least one record to `database`. It must be synchronous, and must not end the transaction.
+ * @example
+ * ```js
+ * export default sqliteSink(db, 'orders', (records) => {
+ *   for (const { value } of records) insert.run(value.cents)
+ * })
+ * ```
+ */
+export function sqliteSink<Value = unknown>(
+  database: SqliteDatabase,
+  name: string,
+  write: (records: LogRecord<Value>[]) => void,
+): SqliteSink<Value> {
+  if (typeof database?.isTransaction !== 'boolean')
+    throw invalidOption('database', 'a DatabaseSync of node:sqlite', database)
+  if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a string that is not empty', name)
+  if (typeof write !== 'function' || write.constructor.name === 'AsyncFunction') throw notSynchronous(write)
+
+  const load = (): Map<number, string> => {
+    // The database may be set to return arrays and BigInts.
+    const rows = database.prepare(SELECT).all(name).map(Object.values)
+    return new Map(rows.map(([partition, position]) => [Number(partition), position]))
+  }
+
+  function move({ positions, previous }: BatchContext): void {
+    if (positions.size === 0) {
+      const message = `the sink ${shown(name)} got no positions; pass its member positions as the option of that name`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'positions' })
+    }
+    const [stored, replace] = [load(), database.prepare(REPLACE)]
+    for (const [partition, position] of positions) {
+      if ((stored.get(partition) ?? null) !== previous.get(partition)) {
+        const message = `the position of the sink ${shown(name)} in partition ${partition} has changed since it was loaded, so this batch is not stored; if this repeats, check that no other group uses that name`
+        throw new WalrusError('CONSUMER_FENCED', message, { partition })
+      }
+      replace.all(name, partition, position)
+    }
+  }
+
+  const store: DeliverBatch<Value> = (records, context) => {
+    // With the write lock taken first, no other connection can move a position between the comparison and the commit.
+    database.exec('BEGIN IMMEDIATE')
+    try {
+      move(context)
+      const returned: unknown = records.length > 0 && write(records)
+      if (returned instanceof Promise) throw notSynchronous(write)
+      database.exec('COMMIT')
+    } finally {
+      // SQLite itself rolls back after some errors.
+      if (database.isTransaction) database.exec('ROLLBACK')
+    }
+  }
+
+  const positions = (): string[] => {
+    // Not earlier, because a failure here is retried, and the database may be locked.
+    database.exec(CREATE)
+    return [...load().values()]
+  }
+  return Object.assign(store, { positions })
+}
+
+const notSynchronous = (write: unknown): WalrusError =>
+  invalidOption('write', 'a synchronous function, because the transaction ends when it returns', write)
