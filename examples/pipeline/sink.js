@@ -5,8 +5,8 @@ db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE IF NOT EXISTS visits (id INTEGER, host TEXT, path TEXT, browser TEXT);
   CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, position TEXT)`)
 const insert = db.prepare('INSERT INTO visits VALUES (?, ?, ?, ?)')
-const move = db.prepare(`INSERT INTO positions VALUES (?1, ?2)
-  ON CONFLICT DO UPDATE SET position = ?2 WHERE position = ?3`)
+const move = db.prepare(`REPLACE INTO positions SELECT ?1, ?2
+  WHERE ?3 IS (SELECT position FROM positions WHERE part = ?1)`)
 
 export const positions = () => Array.from(db.prepare('SELECT position FROM positions').all(), (row) => row.position)
 export const retryMs = () => 1000
