@@ -51,6 +51,7 @@ export const ENTRIES = {
     ...below(`${CLUSTER}/replication`, 'many-replicas partition'),
     `${STORE}/protocol/scale`,
     ...below('examples', 'bank-account job-flows kafka leaderboard live-feed/page typescript-pool'),
+    'examples/semantic-search/example',
     ...below('bench/test', 'peers tally'),
     ...below(`${CLUSTER}/fuzz`, 'commits credentials frames'),
     `${CLUSTER}/kafka/simulation/stories`,
@@ -116,6 +117,8 @@ export const UNSLICED = [
   ...below('test/runbook', 'full-queue secrets store'),
   ...below(ACTORS, 'log/many-cores queue/decode-cost queue/read-cost queue/saves'),
   ...below(COMMAND, 'object-store soak'),
+  // It downloads a model and its runtime, which a slice must not depend on.
+  'examples/semantic-search/real-model',
 ]
 
 export const DEEP_TAG = /\btags: .*'deep'/
