@@ -8,11 +8,13 @@ import type { Evidence } from './evidence.js'
 /** The first warning comes after about a second. */
 const WARNING_PAUSES_MIN = 4
 
-/** Returns how long to pause before the next call. Warns at the 4th and 8th pause, and so on. */
+/** At the 4th and 8th pause, and so on. */
+export const isWarningDue = ({ pauses }: Evidence): boolean => pauses >= WARNING_PAUSES_MIN && (pauses & (pauses - 1)) === 0
+
+/** Returns how long to pause before the next call. */
 export function pauseForOutage(subject: string, evidence: Evidence, error: unknown): number {
   const pauseMs = evidence.nextPauseMs()
-  const { pauses } = evidence
-  if (pauses < WARNING_PAUSES_MIN || (pauses & (pauses - 1)) !== 0) return pauseMs
+  if (!isWarningDue(evidence)) return pauseMs
   const words = `every call of ${subject} fails, last with ${summaryOf(error)}; that counts as an outage, so nothing loses an attempt; if the input is at fault, throw NonRetryableError`
   emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
   return pauseMs

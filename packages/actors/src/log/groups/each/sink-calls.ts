@@ -18,7 +18,7 @@ import { errorText, summaryOf } from '../../handlers/error-text.js'
 import { Evidence } from '../../handlers/evidence.js'
 import { isNonRetryable } from '../../handlers/non-retryable-error.js'
 import type { RoomPacer } from '../../handlers/room-pacer.js'
-import { callWatched, pauseForOutage, type WatchedPart } from '../../handlers/split-calls.js'
+import { callWatched, isWarningDue, pauseForOutage, type WatchedPart } from '../../handlers/split-calls.js'
 import { excuseOf, verdictOf } from '../../handlers/verdict.js'
 import type { LogRecord } from '../../read/batch.js'
 import { DeadLetters } from '../dead-letters.js'
@@ -348,7 +348,10 @@ export class SinkCalls {
     batch.dueMs = 0
     if (this.#sink === undefined) return this.#passLetter()
     // An empty call may succeed while every record fails, as after a broken deploy. Such letters then come ever more slowly.
-    if (this.#evidence.isOutage && !isNonRetryable(error)) this.#pauseForOutage(error)
+    if (!this.#evidence.isOutage || isNonRetryable(error)) return
+    batch.dueMs = performance.now() + this.#evidence.nextPauseMs()
+    const words = `${this.#subject} makes a dead letter of every record, last for ${summaryOf(error)}, because its calls without records succeed; if the records are healthy, fix the cause and redrive them`
+    if (isWarningDue(this.#evidence)) emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
   }
 
   #passLetter(): Promise<void> {
