@@ -27,6 +27,26 @@ export function stageTests(host: Host): void {
     expect([await valuesOf(dead), (await input.describeGroup('threaded')).lag]).toEqual([[7], 0])
   })
 
+  test('transformBatch and eachBatch give up only their bad records', async () => {
+    const names = ['batched', 'batched.out', 'batched.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['batched'] })
+    const [input, out, dead] = await Promise.all(names.map((name) => walrus.topic<number>(name, { codec: 'json', partitions: 2 })))
+    await appendNumbers(input, 0, 50)
+    const options = { deadLetters: dead.name }
+    await input.consumer('batched', { follow: false }).transformBatch((records, { transactionOf }) => {
+      for (const record of records) transactionOf(record).append(out, record.value)
+      if (records.some(({ value }) => value === 7)) throw new Error('bad')
+    }, options)
+    const rows: number[] = []
+    await out.consumer('batched', { follow: false }).eachBatch((records) => {
+      if (records.some(({ value }) => value === 30)) throw new Error('bad')
+      for (const { value } of records) rows.push(value)
+    }, options)
+    expect(sorted(rows)).toEqual(numbers(0, 50).filter((value) => value !== 7 && value !== 30))
+    expect(sorted(await valuesOf(dead))).toEqual([7, 30])
+    expect(await out.describeGroup('batched')).toMatchObject({ lag: 0, deliveries: { retrying: 0, deadLetters: 1 } })
+  })
+
   test('a sink continues if another process trims past its position while it starts', async () => {
     const warnings = collectWarnings()
     const rights = { ...uses('overtaken', 'overtaken'), admin: ['overtaken'] }

@@ -12,7 +12,7 @@ const NOT_COMPARED: Record<string, string> = {
   'shows what `inspect` returns': 'actorMetrics observeActors Inspectable',
   'uses no log':
     'ActorContext ActorRef ActorSystem Registry Spawner Timers Wrapped defineActor defineJournaledActor ' +
-    'defineRemote defineRouter inTraceOf isActorRef isWalrusError partitionOfKey proxy transfer wrapRemote',
+    'defineRemote defineRouter inTraceOf isActorRef isWalrusError partitionOfKey proxy sqliteSink SqliteDatabase transfer wrapRemote',
   'decodes records that were already read': 'Batch Gap LogRecord',
   "runs inside an actor; test/face and the kit's own tests cover it": 'Journal Reminders',
   'is implemented by the caller':

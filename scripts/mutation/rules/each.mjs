@@ -70,8 +70,8 @@ export const EACH_RULES = [
     'undefined',
   ]),
   shutdown('has attached', 'a failure while the log closes does not count', [
-    'log/groups/each/each-run',
-    'if («client.isShuttingDown») return true',
+    'log/handlers/verdict',
+    'if («isLogClosing») return true',
     'false',
   ]),
   shutdown('as soon as it has none', 'a leaving consumer releases its idle partitions', [

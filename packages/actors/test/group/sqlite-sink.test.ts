@@ -66,6 +66,21 @@ test('a sink stores nothing if it gets no positions, or if its function returns 
   expect([late.positions(), count()]).toEqual([[], 0])
 })
 
+test('after a failure that no row can cause, the next call without records fails too', () => {
+  const { db } = database()
+  db.exec('CREATE TABLE texts (value CHECK (value <> 0))')
+  const insert = db.prepare('INSERT INTO texts VALUES (?)')
+  const sink = sqliteSink<number>(db, 'one', ([{ value }]) => void insert.run(value && 'x'.repeat(value)))
+  sink.positions()
+  db.exec('PRAGMA max_page_count = 1')
+  expect(() => sink([{ value: 0 }] as never, moving(null, 'b'))).toThrow('CHECK')
+  sink([], moving(null, 'a'))
+  expect(() => sink([{ value: 100_000 }] as never, moving('a', 'b'))).toThrow('full')
+  expect(() => sink([], moving('a', 'a'))).toThrow('full')
+  sink([], moving('a', 'b'))
+  expect(sink.positions()).toEqual(['b'])
+})
+
 test('bad arguments are refused at once', () => {
   const { db, write } = database()
   expect(() => sqliteSink('shop.db' as never, 'one', write)).toThrow(refusal('database'))

@@ -185,7 +185,7 @@ export class BatchStory {
   async #isFinished(): Promise<boolean> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#options.form !== 'workBatch') return (await (await this.#input()).describeGroup('g')).lag === 0
-    const { done, failed } = await (await this.#kit.walrus.queue('in')).stats()
+    const { done, failed } = await (await this.#kit.walrus.queue('in')).counts()
     return done + failed === this.#items.length
   }
 
