@@ -55,7 +55,7 @@ export const HOST_WAL_RULES = [
     'a sync concurrent with a failed one is not trusted',
     "does not trust the writer's sync",
     'write/partition-wal',
-    '«this.#shared.hasNotedFailedSync»',
+    '«this.#syncState.hasNotedFailedSync»',
     'false',
   ),
   inTest(
@@ -73,7 +73,7 @@ export const HOST_WAL_RULES = [
     'close if a sync',
     rule(
       'on one host, a close after a failed sync replays the WAL',
-      ['@actors/log/write/partition-wal', 'if («this.#shared.hasNotedFailedSync»)', 'false'],
+      ['@actors/log/write/partition-wal', 'if («this.#syncState.hasNotedFailedSync»)', 'false'],
       ['@actors/log/write/partition-writer', '«this.#files.abandonIfInDoubt()»', 'void 0'],
     ),
   ),

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { SharedPartition } from '#actors/log/common/shared-partition.js'
+import { SyncState } from '#actors/log/common/sync-state.js'
 import { PartitionWriter } from '#actors/log/write/partition-writer.js'
 import { ring, sleepUntilRung } from '#actors/runtime/lanes/doorbell.js'
 import {
@@ -44,9 +45,10 @@ it('every write is covered by a later scheduled sync', () => {
   const { memory, words, explored } = smallMemory()
   const write = (): void => {
     const shared = new SharedPartition(memory, SLOT)
+    const syncState = new SyncState(memory, SLOT)
     for (let offset = 1; offset <= 2; offset++) {
       shared.moveWritten(0, offset, offset)
-      if (!shared.setSyncScheduled()) continue
+      if (!syncState.setSyncScheduled()) continue
       setBit(words, BITS, SLOT)
       ring(words, BELL)
     }
@@ -54,13 +56,14 @@ it('every write is covered by a later scheduled sync', () => {
   // Mirrors `SyncLoop`: a ready bit triggers a sync, and the sync clears the "scheduled" flag before it reads the written point.
   const sync = (): number => {
     const shared = new SharedPartition(memory, SLOT)
+    const syncState = new SyncState(memory, SLOT)
     const ready = new SlotBits(words, BITS)
     ready.include(SLOT)
     for (let synced = 0, syncs = 0; ; syncs++) {
       if (synced === 2) return syncs
       while (!ready.take(() => {})) sleepUntilRung(words, BELL, () => ready.hasAny)
-      if (!shared.isSyncScheduled) continue
-      shared.takeSyncScheduled()
+      if (!syncState.isSyncScheduled) continue
+      syncState.takeSyncScheduled()
       synced = shared.written.offset
     }
   }
@@ -78,17 +81,17 @@ it('a truncation always detects a concurrent sync failure, even if the syncing t
   const { memory, explored } = smallMemory()
   // Mirrors `SyncLoop`, which does not touch the files while a truncation is pending.
   const sync = (): boolean => {
-    const shared = new SharedPartition(memory, SLOT)
-    const isRunning = shared.beginWork()
-    if (isRunning) shared.noteFailedSync()
-    shared.endWork()
+    const syncState = new SyncState(memory, SLOT)
+    const isRunning = syncState.beginWork()
+    if (isRunning) syncState.noteFailedSync()
+    syncState.endWork()
     return isRunning
   }
   const cut = (): boolean => {
-    const shared = new SharedPartition(memory, SLOT)
-    shared.setTruncateWanted({ code: 'ENOSPC' })
-    shared.waitWhileBusy()
-    return shared.hasNotedFailedSync
+    const syncState = new SyncState(memory, SLOT)
+    syncState.setTruncateWanted({ code: 'ENOSPC' })
+    syncState.waitWhileBusy()
+    return syncState.hasNotedFailedSync
   }
   const found = new Set<unknown>()
   explore({
@@ -131,7 +134,7 @@ it.each([
   const sync = (): void => {
     const shared = new SharedPartition(memory, SLOT)
     publish()
-    shared.release()
+    new SyncState(memory, SLOT).release()
     if (shared.isPublishWanted) callWriter()
   }
   // The high watermark is constant here. Skipping its eight loads keeps the search small.
@@ -150,7 +153,7 @@ it.each([
       if (!hasWork()) sleepUntilRung(words, BELL, hasWork)
       seen = Atomics.load(words, CONTROL)
       attention.take(() => {
-        if (partition.maybePublish()) partition.shared.release()
+        if (partition.maybePublish()) partition.syncState.release()
       })
     }
   }

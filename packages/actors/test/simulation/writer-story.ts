@@ -4,6 +4,7 @@ import { claimClient, LogClient, openClient } from '#actors/log/client/log-clien
 import type { PartitionPlace } from '#actors/log/client/place.js'
 import { LEVEL_DISK, LEVEL_OS } from '#actors/log/common/durability.js'
 import { SharedPartition } from '#actors/log/common/shared-partition.js'
+import { SyncState } from '#actors/log/common/sync-state.js'
 import { acknowledgeLastCommit } from '#actors/log/write/last-acknowledgements.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { performance } from '#actors/runtime/timers.js'
@@ -416,7 +417,8 @@ class WriterStory {
     partition.requireStored(shared.durableOffset, 'visible')
     if (shared.localOffset < this.#store.endOf(partition.slot)) throw new Error('uploaded records were truncated')
     // Skip the check: after a failed sync the kernel may drop pages, and they stay missing until the truncation restores them from the WAL.
-    if (shared.isTruncateWanted && this.disk.droppedIn.has(partition.directory) && this.#shape.roundShare > 0) return
+    const { isTruncateWanted } = new SyncState(this.#threads.memory, partition.slot)
+    if (isTruncateWanted && this.disk.droppedIn.has(partition.directory) && this.#shape.roundShare > 0) return
     const range = { offsetFirst: shared.firstOffset, offsetNext: shared.localOffset }
     this.#collect()
     const { values } = readOver(partition.directory, range, { fs: this.disk, skip: false })

@@ -19,14 +19,14 @@ it.each([
   'a writer acknowledges the batches that the sync thread left behind while the writer was holding the partition for $heldFor',
   ({ want }) => {
     const partition = new OnePartition()
-    const { threads, shared } = partition
+    const { threads, shared, syncState } = partition
     partition.send(0, 1)
     threads.settle()
     shared.setRollWanted()
     partition.callWriter()
     threads.settle()
     // Hold the partition as the sync thread would. The batch is a duplicate, so it needs no new segment.
-    expect(shared.tryHold()).toBe(true)
+    expect(syncState.tryHold()).toBe(true)
     const again = partition.send(0, 1)
     threads.turn('writer')
     partition.collect()
@@ -34,7 +34,7 @@ it.each([
     want(shared)
     partition.callWriter()
     // Release the partition. From here on, the sync thread would fail to reacquire it.
-    shared.release()
+    syncState.release()
     threads.turn('writer')
     partition.collect()
     expect(again.outcome).toBe(0)

@@ -4,6 +4,7 @@ import type { ControlCalls } from '#actors/log/client/calls.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
 import { durabilityLevel } from '#actors/log/common/durability.js'
 import { SharedPartition } from '#actors/log/common/shared-partition.js'
+import { SyncState } from '#actors/log/common/sync-state.js'
 import { batchBytesOf, type PartitionLane } from '#actors/log/lanes/partition-lane.js'
 import { WRITER_ATTENTION_AT, WRITER_CONTROL_AT, writerAt } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
@@ -27,6 +28,7 @@ export class OnePartition {
   readonly disk = new SimulatedDisk(randomOf(1))
   readonly threads: ThreadsByTurns
   readonly shared: SharedPartition
+  readonly syncState: SyncState
   readonly #lane: PartitionLane
   /** The lane of an anonymous producer, which the writer visits first. */
   readonly #first: PartitionLane
@@ -40,6 +42,7 @@ export class OnePartition {
     const client = new LogClient(memory, number, {} as ControlCalls)
     this.threads = new ThreadsByTurns(memory, this.disk)
     this.shared = new SharedPartition(memory, SLOT)
+    this.syncState = new SyncState(memory, SLOT)
     onTestFinished(() => {
       this.threads.end()
       client.close()

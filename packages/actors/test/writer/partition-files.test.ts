@@ -3,6 +3,7 @@ import path from 'node:path'
 import { encodeBatch, NodeFileSystem, PartitionLog } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { SharedPartition } from '#actors/log/common/shared-partition.js'
+import { SyncState } from '#actors/log/common/sync-state.js'
 import type { PartitionAssignment } from '#actors/log/write/messages.js'
 import { PartitionFiles } from '#actors/log/write/partition-files.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
@@ -41,7 +42,7 @@ function cutAfter(records: number, acknowledged: number) {
   const disk = new NodeFileSystem()
   // A kill before a sync of the truncation must not leave the partition settled.
   disk.syncDirectory = () => expect(fs.existsSync(marker)).toBe(false)
-  const files = new PartitionFiles(disk, assignment, shared, listeners)
+  const files = new PartitionFiles(disk, assignment, shared, new SyncState(memory, SLOT), listeners)
   const failure = files.truncateAndOpen(false)
   const offsetNext = files.log?.offsetNext
   files.close()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SharedPartition, type SyncWaitLimit } from '#actors/log/common/shared-partition.js'
+import { SyncState, type SyncWaitLimit } from '#actors/log/common/sync-state.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 
 const SLOT = 0
@@ -10,7 +10,7 @@ test.each([
 ] as const)('if the sync thread dies while it $what, the wait for that thread times out', ({ begin, wait }) => {
   const memory = SharedMemory.allocate(2 ** 21)
   const syncWait: SyncWaitLimit = { msMax: 1, isOver: false }
-  new SharedPartition(memory, SLOT)[begin]()
-  expect(() => new SharedPartition(memory, SLOT, syncWait)[wait]()).toThrow('has not answered')
+  new SyncState(memory, SLOT)[begin]()
+  expect(() => new SyncState(memory, SLOT, syncWait)[wait]()).toThrow('has not answered')
   expect(syncWait.isOver).toBe(true)
 })

@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { loadState, segmentFileName } from '@walrus-log/core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SyncState } from '#actors/log/common/sync-state.js'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { replace } from '../support/replace.js'
@@ -21,7 +22,7 @@ function failConcurrentSync(log: ManyPartitions): void {
   log.disk.coming.set('sync error', 0)
   const segment = log.disk.open(path.join(directoryOf(0), segmentFileName(0)), 'write')
   expect(() => segment.sync()).toThrow('the sync failed')
-  log.shared(0).noteFailedSync()
+  new SyncState(log.threads.memory, 0).noteFailedSync()
 }
 
 describe('partitions that are waiting for a sync at the same time', () => {

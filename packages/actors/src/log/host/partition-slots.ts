@@ -3,6 +3,7 @@ import { PARTITIONS_OPEN_MAX } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import { SyncState } from '../common/sync-state.js'
 import { poolsOf } from '../stats/pools.js'
 
 /** How long to wait before reusing a closed partition's memory. The sync and store threads learn of the close asynchronously. */
@@ -70,7 +71,7 @@ export class PartitionSlots {
   *#reusable(): Generator<number> {
     for (const [slot, closedMs] of this.#closed) {
       if (this.#now() - closedMs < REUSE_DELAY_MS) break
-      if (new SharedPartition(this.#memory, slot).isSyncBusy || slot + PARTITIONS_OPEN_MAX > SLOT_MAX) continue
+      if (new SyncState(this.#memory, slot).isSyncBusy || slot + PARTITIONS_OPEN_MAX > SLOT_MAX) continue
       yield slot
     }
   }

@@ -17,6 +17,7 @@ import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { WriterEvent } from '../common/events.js'
 import { SharedPartition } from '../common/shared-partition.js'
+import { SyncState } from '../common/sync-state.js'
 import type { ForgetReply } from '../pool/forget-task.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import type { LogNotice } from '../store/store.js'
@@ -321,7 +322,7 @@ export class Maintenance {
     const seenMs = performance.now()
     // A failed write has ended the open segment. On a full disk the writer cannot start the next one, so the ended one must be able to expire.
     const { offset } = request.open
-    const isEnded = watched.shared.isTruncateWanted
+    const isEnded = new SyncState(this.#memory, watched.place.slot).isTruncateWanted
     const open = isEnded ? { baseOffset: offset, position: SEGMENT_HEADER_BYTES, offset } : request.open
     const plan = await this.#pool.store.forget({ ...request, open, step: 'retain', retention, times })
     watched.retainDueMs = plan.dueMs === undefined ? Number.POSITIVE_INFINITY : seenMs + plan.dueMs - times.nowMs

@@ -1,12 +1,12 @@
 import type { WalMember } from '@walrus-log/core'
 import { SYNC_CHECKPOINT_AT } from '../../runtime/memory/layout.js'
 import type { SyncMessage } from '../commit/messages.js'
-import type { SharedPartition } from '../common/shared-partition.js'
+import type { SyncState } from '../common/sync-state.js'
 
 /** A segment sync that a checkpoint of the write-ahead log has requested. */
 export interface CheckpointSync {
   slot: number
-  shared: SharedPartition
+  syncState: SyncState
   /** The partition's WAL membership at the time of the request. The sync's result is ignored if the partition has since been truncated. */
   member: WalMember
   /** All records below this offset were written before the request. */
@@ -44,7 +44,7 @@ export class CheckpointSyncs {
     const done = Atomics.load(this.#words, this.#doneAt)
     if (this.#sent.length > 0 && done !== this.#id) return
     // Report only the successful syncs. A failed or skipped sync leaves `isTruncateWanted` set.
-    for (const { shared, member, offset } of this.#sent) if (!shared.isTruncateWanted) member.synced(offset)
+    for (const { syncState, member, offset } of this.#sent) if (!syncState.isTruncateWanted) member.synced(offset)
     // The write-ahead log repeats slow requests, so drop those that are already satisfied.
     this.#sent = [...this.#queued.values()].filter(({ member, offset }) => member.offsetSynced < offset)
     this.#queued.clear()

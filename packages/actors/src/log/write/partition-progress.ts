@@ -4,6 +4,7 @@
 import type { Point } from '../../runtime/memory/shared-memory.js'
 import { acknowledge } from '../commit/settlement.js'
 import type { SharedPartition } from '../common/shared-partition.js'
+import type { SyncState } from '../common/sync-state.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import type { PartitionFiles } from './partition-files.js'
 import type { PartitionWal } from './partition-wal.js'
@@ -14,6 +15,7 @@ export class PartitionProgress {
   readonly #context: PartitionWriterContext
   readonly #slot: number
   readonly #shared: SharedPartition
+  readonly #syncState: SyncState
   readonly #files: PartitionFiles
   readonly #wal: PartitionWal
   /** Reused for each acknowledgement. */
@@ -25,12 +27,14 @@ export class PartitionProgress {
     context: PartitionWriterContext,
     slot: number,
     shared: SharedPartition,
+    syncState: SyncState,
     files: PartitionFiles,
     wal: PartitionWal,
   ) {
     this.#context = context
     this.#slot = slot
     this.#shared = shared
+    this.#syncState = syncState
     this.#files = files
     this.#wal = wal
   }
@@ -87,7 +91,7 @@ export class PartitionProgress {
    * Never waits: if the sync thread holds the state, it notifies the writer after releasing it.
    */
   maybePublish(): boolean {
-    if (!this.#shared.isPublishWanted || !this.#shared.tryHold()) return false
+    if (!this.#shared.isPublishWanted || !this.#syncState.tryHold()) return false
     this.#shared.setPublished()
     this.#context.watermarks.publish(this.#slot, this.#shared.durable, !this.mayBeUnsynced)
     return true

@@ -1,5 +1,6 @@
 import type { WalCallbacks } from '@walrus-log/core'
 import type { SharedPartition } from '../common/shared-partition.js'
+import type { SyncState } from '../common/sync-state.js'
 import type { PartitionAssignment } from './messages.js'
 import type { PartitionFiles } from './partition-files.js'
 import type { WriterWal } from './writer-wal.js'
@@ -8,6 +9,7 @@ import type { WriterWal } from './writer-wal.js'
 interface WaitingWriter {
   readonly assignment: PartitionAssignment
   readonly shared: SharedPartition
+  readonly syncState: SyncState
   syncNeeded: boolean
 }
 
@@ -21,6 +23,7 @@ export class PartitionWal implements WalCallbacks {
   readonly #wal: WriterWal
   readonly #writer: WaitingWriter
   readonly #shared: SharedPartition
+  readonly #syncState: SyncState
   readonly #files: PartitionFiles
   /** A `requestSync` is outstanding. */
   #isRequested = false
@@ -32,6 +35,7 @@ export class PartitionWal implements WalCallbacks {
     this.#wal = wal
     this.#writer = writer
     this.#shared = writer.shared
+    this.#syncState = writer.syncState
     this.#files = files
   }
 
@@ -69,8 +73,8 @@ export class PartitionWal implements WalCallbacks {
   noteOwnSync(): void {
     const { log } = this.#files
     if (log === undefined) return
-    this.#shared.waitWhileBusy()
-    if (this.#shared.hasNotedFailedSync) throw this.#shared.syncError
+    this.#syncState.waitWhileBusy()
+    if (this.#syncState.hasNotedFailedSync) throw this.#syncState.syncError
     log.wal?.synced(log.offsetNext)
   }
 
@@ -93,6 +97,11 @@ export class PartitionWal implements WalCallbacks {
     const { log } = this.#files
     if (log?.wal === undefined) return
     const { slot, syncThread } = this.#writer.assignment
-    this.#wal.syncForCheckpoint(syncThread, { slot, shared: this.#shared, member: log.wal, offset: log.offsetNext })
+    this.#wal.syncForCheckpoint(syncThread, {
+      slot,
+      syncState: this.#syncState,
+      member: log.wal,
+      offset: log.offsetNext,
+    })
   }
 }

@@ -12,7 +12,7 @@ import {
   writerAt,
 } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import { SharedPartition } from '../../common/shared-partition.js'
+import { SyncState } from '../../common/sync-state.js'
 import { openLanes } from '../../lanes/lane-table.js'
 import type { ReaderPool } from '../../pool/reader-pool.js'
 import {
@@ -64,7 +64,7 @@ export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thr
   const children = Array.from({ length: syncThreads }, (_none, number): LogNode => {
     const counters = (syncThreadAt(writer, number) + SYNC_COUNTERS_AT) >>> 1
     const waiting = [...assignments.values()].filter(
-      ({ slot, syncThread }) => syncThread === number && new SharedPartition(memory, slot).isSyncWanted,
+      ({ slot, syncThread }) => syncThread === number && new SyncState(memory, slot).isSyncWanted,
     )
     return {
       path: `${path}/sync-${number}`,
