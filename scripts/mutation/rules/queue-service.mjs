@@ -21,7 +21,7 @@ const [CLEANER, READY, READER, REPLAY, SERVICE, STATE, STORE, WORKERS] = [
 
 export const QUEUE_SERVICE_RULES = [
   inScript('while the entry that frees it', 'invariant 1: an id is not new before the entry that frees it', [
-    SERVICE,
+    'log/queue/service/verdicts',
     '«store.isSurelyNew(offset)»',
     'true',
   ]),

@@ -3,6 +3,8 @@ import { JOB_STATES, type QueueOperation, REQUEST_JOBS_MAX } from '../protocol/m
 import { DELAYED, DONE, NUMBER, TIME_MS, WAITING } from './job-table.js'
 import { SCAN_BYTES, type Scanned } from './queue-records.js'
 import type { QueueStore } from './queue-store.js'
+import type { Call } from './queue-workers.js'
+import { WAIT_TICKS } from './result-waits.js'
 
 /** The jobs that have a row in an entry from `from` up to `next`. */
 interface Changed {
@@ -11,14 +13,45 @@ interface Changed {
   readonly jobs: Set<number>
 }
 
-/** Removes the jobs of one state, a request's worth at a time. Call it only within a turn. */
+type ClearCall = Call<'clear'> | Call<'clearCounted'>
+
+/**
+ * Removes the jobs of one state, a request's worth at a time, and owns the requests that wait for the space to be freed. Call it only within a turn.
+ *
+ * Invariant: each call in `#waiting` has removed no job, and is answered within `WAIT_TICKS` checks.
+ */
 export class QueueClearing {
   readonly #store: QueueStore
   /** Kept from one request of a large clear to the next. */
   #changed: Changed | undefined
+  readonly #waiting: ClearCall[] = []
+  #ticks = 0
 
   constructor(store: QueueStore) {
     this.#store = store
+  }
+
+  get hasWaits(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  /** The last request of a clear waits a few checks for the space to be freed, because a command closes the log afterwards. */
+  answerLater(call: ClearCall): void {
+    this.#waiting.push(call)
+  }
+
+  /** Call at the end of each turn. */
+  answerIfFreed(): void {
+    if (this.hasWaits && !this.#store.cleaner.isFreeing) this.#answerAll()
+  }
+
+  tick(): void {
+    if (!this.hasWaits) this.#ticks = 0
+    else if (++this.#ticks >= WAIT_TICKS) this.#answerAll()
+  }
+
+  #answerAll(): void {
+    for (const call of this.#waiting.splice(0)) call.resolve(0)
   }
 
   /** Returns how many jobs it has removed. */
