@@ -41,7 +41,7 @@ const list = defineJournaledActor<{ items(): string[] }, string[], string>({
 async function expectCrashes(walrus: Walrus): Promise<void> {
   const videos = await walrus.queue('videos')
   expect(await videos.get('hangs')).toMatchObject({ crashes: 2, isSuspect: true, attempts: 0 })
-  expect((await videos.status()).stats.attempts).toMatchObject({ outcomes: { crashed: 2 }, repeatedCrashes: 1 })
+  expect((await videos.admin.status()).stats.attempts).toMatchObject({ outcomes: { crashed: 2 }, repeatedCrashes: 1 })
   await videos.retry('hangs', { delayed: true })
   const failed: string[] = []
   videos.work(() => 'encoded', { onFailed: ({ id }) => failed.push(id) })

@@ -44,7 +44,7 @@ async function expectRevisedJobs(walrus: Walrus): Promise<void> {
 }
 
 async function expectCountsAndPlaces(walrus: Walrus): Promise<void> {
-  const { attempts } = (await (await walrus.queue('reports')).status()).stats
+  const { attempts } = (await (await walrus.queue('reports')).admin.status()).stats
   expect(attempts?.outcomes).toMatchObject({ done: 1, retried: 1, failed: 1 })
   for (const { count, buckets } of [attempts!.waited, attempts!.ran])
     expect([count, buckets.at(-1)?.count]).toEqual([3, 3])

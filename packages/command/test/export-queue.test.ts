@@ -113,8 +113,8 @@ test('an import adds every exported occurrence of a schedule that skips', async 
 /** Exports the queue as NDJSON, and awaits `meanwhile` before each page of jobs is fetched. */
 async function exportDuring(queue: JobQueue, meanwhile: (page: number) => Promise<unknown>): Promise<string> {
   let [text, page] = ['', 0]
-  const pages = queue.pages.bind(queue)
-  vi.spyOn(queue, 'pages').mockImplementation(async function* (...given) {
+  const pages = queue.admin.pages.bind(queue.admin)
+  vi.spyOn(queue.admin, 'pages').mockImplementation(async function* (...given) {
     await meanwhile(page++)
     for await (const jobs of pages(...given)) {
       yield jobs

@@ -23,10 +23,10 @@ async function openConsole(walrus: Walrus, options?: Parameters<typeof listenCon
 
 /** Changes what every queue's service reports as its status. */
 function changeStatus(
-  queue: object,
+  queue: { admin: object },
   change: (status: { nowMs: number }, options: { recentMs?: number }) => object,
 ): void {
-  const prototype = Object.getPrototypeOf(queue)
+  const prototype = Object.getPrototypeOf(queue.admin)
   const { status } = prototype
   const spy = vi.spyOn(prototype, 'status').mockImplementation(async function (this: object, options: unknown) {
     const real = await status.call(this, options)
@@ -60,7 +60,7 @@ test('the overview counts a queue as checked only once it has answered', async (
   const answering = new Promise<void>((resolve) => {
     answer = resolve
   })
-  const prototype = Object.getPrototypeOf(queue)
+  const prototype = Object.getPrototypeOf(queue.admin)
   const { status } = prototype
   const spy = vi.spyOn(prototype, 'status').mockImplementation(function (this: object) {
     return answering.then(() => status.call(this))
@@ -291,10 +291,12 @@ test('a running job is overlong after a minute, and long after the usual duratio
 test('a queue that fails is reported, and hides no other', async () => {
   const { walrus } = await openLog()
   const [broken] = [await walrus.queue('broken'), await walrus.queue('sound')]
-  const prototype = Object.getPrototypeOf(broken)
+  const prototype = Object.getPrototypeOf(broken.admin)
   const { status } = prototype
-  const spy = vi.spyOn(prototype, 'status').mockImplementation(function (this: typeof broken) {
-    return this.topic.name === 'broken' ? Promise.reject(new Error('disk error')) : status.call(this)
+  const spy = vi.spyOn(prototype, 'status').mockImplementation(async function (this: object) {
+    const real = await status.call(this)
+    if (real.stats.queue === 'broken') throw new Error('disk error')
+    return real
   })
   onTestFinished(() => spy.mockRestore())
   const { run } = await openConsole(walrus)
@@ -339,8 +341,8 @@ describe.skipIf(!hasChromium)('the page', () => {
     const page = await open((await openConsole(walrus)).url)
     await visit(page, 'queue?topic=mails&state=delayed')
     await act(page, 'Retry now', 'keep their times', 'Made 2 jobs due.')
-    const sent = { ...(await queue.sent('later'))!, crashes: 2 }
-    const spy = vi.spyOn(Object.getPrototypeOf(queue), 'sent').mockResolvedValue(sent)
+    const sent = { ...(await queue.admin.sent('later'))!, crashes: 2 }
+    const spy = vi.spyOn(Object.getPrototypeOf(queue.admin), 'sent').mockResolvedValue(sent)
     onTestFinished(() => spy.mockRestore())
     await visit(page, 'job?topic=mails&id=later')
     await shows(page, /Crashes\s+2 in a row, so it is a suspect, and is delayed.*Due/s)
@@ -526,7 +528,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     const { walrus } = await openLog()
     const queue = await startQueue(walrus)
     changeStatus(queue, ({ nowMs }) => ({ nowMs: nowMs + DAY_MS, usualMs: 20 }))
-    const failures = vi.spyOn(Object.getPrototypeOf(queue), 'failures')
+    const failures = vi.spyOn(Object.getPrototypeOf(queue.admin), 'failures')
     onTestFinished(() => failures.mockRestore())
     const page = await open((await openConsole(walrus, { readOnly: true })).url)
     const concern = page.getByRole('link', { name: 'A job of reports has run for 24 h' })

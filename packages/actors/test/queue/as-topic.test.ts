@@ -112,7 +112,7 @@ test('a backup has the results, the waiting jobs and the settings, and its runni
   const ran: string[] = []
   restored.work((input) => `${ran.push(input)}`, { parallel: 5 })
   expect(await Promise.all(['a', 'b', 'c', 'd'].map((id) => restored.result(id)))).toEqual(['A', 'B', '1', '2'])
-  expect((await restored.status()).settings.concurrency).toBe(1)
+  expect((await restored.admin.status()).settings.concurrency).toBe(1)
 })
 
 test('a read-only log decides about duplicates as the service will, although none is running', async () => {

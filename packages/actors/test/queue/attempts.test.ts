@@ -23,7 +23,7 @@ function published(): JobAttempt[] {
 }
 
 const attemptsOf = async ({ walrus }: Pick<TestKit, 'walrus'>) =>
-  (await (await walrus.queue('jobs')).status()).stats.attempts!
+  (await (await walrus.queue('jobs')).admin.status()).stats.attempts!
 
 test('the counts and the channel agree on every outcome', () =>
   withTestKit(async (kit) => {
@@ -160,7 +160,7 @@ test('after a restart, the counts by minute have the finished jobs that are kept
     queue.work((input) => input ?? Promise.reject(new Error('no input')), { onFailed() {} })
     await queue.addAll([1, 2, null].map((input) => ({ input })))
     await kit.advance(10 * MINUTE_MS)
-    const recent = async () => (await (await kit.walrus.queue('jobs')).status({ recentMs: DAY_MS })).recent!
+    const recent = async () => (await (await kit.walrus.queue('jobs')).admin.status({ recentMs: DAY_MS })).recent!
     const before = await recent()
     await kit.crash()
     expect(before.minutes).toMatchObject([{ done: 2, failed: 1 }])

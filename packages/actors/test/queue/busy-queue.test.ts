@@ -320,7 +320,7 @@ test('a worker whose jobs have started apart needs one entry to end them and to 
     { parallel: parallel - 1 },
   )
   await queue.result(added.at(-1)!.id)
-  expect((await queue.status()).seen - jobs).toBeLessThan((1.25 * jobs) / parallel)
+  expect((await queue.admin.status()).seen - jobs).toBeLessThan((1.25 * jobs) / parallel)
 })
 
 test('a verdict waits only briefly for a worker that is blocked, also if another gets jobs meanwhile', async () => {

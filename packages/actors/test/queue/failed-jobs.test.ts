@@ -280,7 +280,9 @@ test('a read-only log foresees replacements and skipped occurrences, and groups 
   await untilPasses(() => expect(queue.topic.offsets()[0].next).toBeGreaterThan(next + 3))
   const seen = await (await openInlineLog(directory, { readOnly: true })).queue('jobs')
   expect((await seen.list('waiting')).map(({ input }) => input)).toEqual([2, 3])
-  expect((await seen.failures()).groups).toMatchObject([{ group: 'Error: no …', count: 1, error: 'Error: no 17' }])
+  expect((await seen.admin.failures()).groups).toMatchObject([
+    { group: 'Error: no …', count: 1, error: 'Error: no 17' },
+  ])
   for (const call of [seen.remove('a'), seen.retryAll(), seen.add(1, { id: 'a', replace: true })])
     await expectRefusal(call, 'READ_ONLY')
 })
@@ -297,7 +299,7 @@ test('retryAll and jobs go through many pages, and other calls are answered betw
   })
   await untilPasses(async () => expect((await queue.counts()).failed).toBe(count))
   await worker.close()
-  expect((await queue.failures()).groups.map((group) => group.count)).toEqual([20_000, 10_000])
+  expect((await queue.admin.failures()).groups.map((group) => group.count)).toEqual([20_000, 10_000])
   const retrying = queue.retryAll({ error: 'server is down' })
   const between = new Set<number>()
   for (let waiting = 0; waiting < count / 3; between.add(waiting)) waiting = (await queue.counts()).waiting

@@ -90,7 +90,7 @@ describe.each<[string, Play<Stage>]>([
       const heard: string[] = []
       for (const _ of range(2))
         queue.work(never, { onFailed: ({ id, input, error }) => heard.push(`${id} ${input} ${error}`) }).parallel = 0
-      await until(async () => (await queue.status()).workers.length === 2)
+      await until(async () => (await queue.admin.status()).workers.length === 2)
       queue.work(fail, { parallel: 10 })
       await queue.addAll(range(30).map((input) => ({ id: `j${input}`, input })))
       await until(() => heard.length >= 30)
@@ -147,14 +147,14 @@ describe.each<[string, Play<Stage>]>([
     }
     await allFailed()
     expect(calls).toEqual([4, 4, 4, 4, 3, 2, 3, 2, 3, 2, 3, 2])
-    const { groups, seen, nowMs } = await queue.failures()
+    const { groups, seen, nowMs } = await queue.admin.failures()
     expect(groups.map(({ group, count }) => `${count} ${group}`).sort()).toEqual([
       '6 Error: no address',
       '6 Error: no server',
     ])
-    expect(await queue.retryCounted({ group: groups[0].group }, seen, nowMs)).toBe(6)
+    expect(await queue.admin.retryCounted({ group: groups[0].group }, seen, nowMs)).toBe(6)
     await allFailed()
-    expect(await queue.retryCounted({}, seen, nowMs)).toBe(6)
+    expect(await queue.admin.retryCounted({}, seen, nowMs)).toBe(6)
   })
 
   story('with delayed, retry ends any delay, and retryAll only those after a failure', async ({ queue, until }) => {

@@ -55,7 +55,7 @@ test.each([false, true])(
     await run(() => worker.close())
     host.kill(owner)
     await host.pass(1000)
-    expect(await run((queue) => queue.status())).toMatchObject({
+    expect(await run((queue) => queue.admin.status())).toMatchObject({
       workers: [],
       stats: { counts: { waiting: 1, running: 0 } },
     })
@@ -73,5 +73,5 @@ test('a worker goes on after a restart of its forwarding thread', async () => {
   expect(await run((queue) => queue.result('job'))).toBe('input')
   expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
   await run(() => worker.close())
-  expect(await run((queue) => queue.status())).toMatchObject({ workers: [] })
+  expect(await run((queue) => queue.admin.status())).toMatchObject({ workers: [] })
 })

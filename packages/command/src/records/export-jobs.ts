@@ -41,7 +41,7 @@ export async function exportJobs(
       'INVALID_ARGUMENT',
       `the export of queue ${name} has all its unfinished jobs; leave out --${selection}`,
     )
-  const { counts, seen, isFull, settings } = await queue.status({ signal })
+  const { counts, seen, isFull, settings } = await queue.admin.status({ signal })
   if (isFull)
     throw new WalrusError(
       'RESOURCE_EXHAUSTED',
@@ -93,14 +93,14 @@ async function* unfinishedJobs(
   signal: AbortSignal,
 ): AsyncGenerator<SentJob[], void, undefined> {
   const exported = new Set<string>()
-  for await (const page of queue.pages('unfinished', limit, { signal })) {
+  for await (const page of queue.admin.pages('unfinished', limit, { signal })) {
     const jobs = page.filter(({ job, isSuperseded }) => job < seen && !isSuperseded)
     for (const { record, isCancelling } of jobs) if (record !== null && !isCancelling) exported.add(record[0])
     yield jobs
     if (page.at(-1)!.job >= seen) break
   }
   for (let from = seen; ;) {
-    const { seen: end } = await queue.status({ signal })
+    const { seen: end } = await queue.admin.status({ signal })
     const replaced = await replacedIds(queue, from, end, signal)
     const missing = replaced && new Set(replaced.filter((id) => !exported.has(id)))
     if (missing?.size === 0) return
@@ -108,12 +108,12 @@ async function* unfinishedJobs(
     const isMissing = ([id, , headers]: JobRecord): boolean =>
       missing?.delete(id) ?? (replaces(headers) && exported.size < exported.add(id).size)
     // In a read-only log, a page costs no more than one job.
-    for await (const page of queue.pages('unfinished', Number.POSITIVE_INFINITY, { signal, after: from - 1 })) {
+    for await (const page of queue.admin.pages('unfinished', Number.POSITIVE_INFINITY, { signal, after: from - 1 })) {
       yield page.filter(({ record, isSuperseded }) => record !== null && !isSuperseded && isMissing(record))
       if (missing?.size === 0 || page.at(-1)!.job >= end) break
     }
     for (const id of missing ?? []) {
-      const job = await queue.sent(id, { signal })
+      const job = await queue.admin.sent(id, { signal })
       if (job !== null && UNFINISHED.includes(job.state)) yield [job]
     }
     if (missing !== undefined) return

@@ -41,7 +41,7 @@ interface DescribedWorker {
 }
 
 /** A queue's attempts by minute. Its service has been counting since `sinceMs`. */
-type JobHistory = NonNullable<Awaited<ReturnType<JobQueue['status']>>['recent']> & { nowMs: number }
+type JobHistory = NonNullable<Awaited<ReturnType<JobQueue['admin']['status']>>['recent']> & { nowMs: number }
 
 export interface QueueDescription extends Omit<QueueStats, 'workers' | 'blockedWorkers' | 'attempts'> {
   /** The attempts of the last hour. From before the start of the queue's service, it has only the jobs that were kept. Omitted by a read-only log. */
@@ -118,9 +118,9 @@ const listJobs = operation(
     const jobs: ShownJob[] = []
     let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
     let last: number | undefined
-    for await (const page of queue.pages(state, limit, { ...options, after })) {
+    for await (const page of queue.admin.pages(state, limit, { ...options, after })) {
       const showing = page.map((sent) => {
-        const shown = showJob(queue, queue.storedOf(sent), decode, lengthWithin(left, lengthMax))
+        const shown = showJob(queue, queue.admin.storedOf(sent), decode, lengthWithin(left, lengthMax))
         const [id = '', , , input] = sent.record ?? []
         for (const part of [input, sent.saved, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
           left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
@@ -131,7 +131,7 @@ const listJobs = operation(
       pushAll(jobs, await Promise.all(showing))
       if (isBrief || idsLeft < 0) break
     }
-    const hasMore = last !== undefined && !(await queue.pages(state, 1, { ...options, after: last }).next()).done
+    const hasMore = last !== undefined && !(await queue.admin.pages(state, 1, { ...options, after: last }).next()).done
     const count =
       (tenant ?? error ?? group) === undefined
         ? Math.max((await queue.counts({ signal }))[state], jobs.length)
@@ -167,7 +167,7 @@ export const QUEUE_OPERATIONS = {
     LOOK,
     { queue: text, spanMs: wholeUpTo(24 * HOUR_MS, HOUR_MS) },
     async ({ walrus, signal }, { queue, spanMs }): Promise<JobHistory | null> => {
-      const { recent, nowMs } = await (await existingQueue(walrus, queue)).status({ signal, recentMs: spanMs })
+      const { recent, nowMs } = await (await existingQueue(walrus, queue)).admin.status({ signal, recentMs: spanMs })
       return recent === undefined ? null : { ...recent, nowMs }
     },
   ),
@@ -178,7 +178,7 @@ export const QUEUE_OPERATIONS = {
   ),
   job: operation(LOOK, { ...JOB, lengthMax: optionalWhole }, async ({ walrus, signal, decode }, input) => {
     const queue = await existingQueue(walrus, input.queue)
-    const stored = await queue.stored(input.id, { signal })
+    const stored = await queue.admin.stored(input.id, { signal })
     return stored === undefined ? null : showJob(queue, stored, decode, input.lengthMax ?? DETAIL_LENGTH)
   }),
   cancelJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
@@ -194,7 +194,7 @@ export const QUEUE_OPERATIONS = {
     async ({ walrus, signal }, { queue: name, pattern: group, variants, tenant, end, countedAt }) => {
       const queue = await existingQueue(walrus, name)
       return {
-        retried: await queue.retryCounted({ group, variants, tenant }, end, countedAt, { signal }),
+        retried: await queue.admin.retryCounted({ group, variants, tenant }, end, countedAt, { signal }),
       }
     },
   ),
@@ -232,7 +232,7 @@ export const QUEUE_OPERATIONS = {
       return {
         cleared: await (end === undefined
           ? queue.clear(state, { signal })
-          : queue.clearCounted(state, end, countedAt, { signal })),
+          : queue.admin.clearCounted(state, end, countedAt, { signal })),
       }
     },
   ),
@@ -259,7 +259,7 @@ async function existingQueue(walrus: Walrus, name: string): Promise<JobQueue> {
 }
 
 async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: AbortSignal): Promise<QueueFailures> {
-  const { groups, others, seen, nowMs } = await queue.failures({ signal, tenant })
+  const { groups, others, seen, nowMs } = await queue.admin.failures({ signal, tenant })
   return {
     count: groups.reduce((sum, { count }) => sum + count, others),
     groups: groups.map(({ group, variants, count, firstMs, lastMs, id, error }) => ({
@@ -271,7 +271,7 @@ async function failuresOf(queue: JobQueue, tenant: string | undefined, signal: A
 }
 
 export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: AbortSignal): Promise<QueueDescription> {
-  const status = await queue.status({ signal, recentMs: HOUR_MS, probes: true })
+  const status = await queue.admin.status({ signal, recentMs: HOUR_MS, probes: true })
   const { attempts: _attempts, blockedWorkers: _blocked, ...stats } = status.stats
   const { recent, settings, workers, oldestRunning: oldest, seen, nowMs, usualMs } = status
   const { host = null, pid = null } = workers.find(({ id }) => id === oldest?.worker) ?? {}

@@ -295,7 +295,7 @@ async function addJob(
   { lengthMax, decode, signal }: FindOptions,
 ): Promise<void> {
   const queue = await walrus.queue(topic, { mustExist: true, signal })
-  const stored = await queue.stored(found.key, { signal })
+  const stored = await queue.admin.stored(found.key, { signal })
   if (stored === undefined) return
   const job = await showJob(queue, stored, decode, lengthMax)
   found.timeline.push({ at: job.addedAt, topic, kind: 'job', job })

@@ -11,7 +11,7 @@ export const cutError = (error: string, lengthMax = PREVIEW_LENGTH): string =>
 /** `decode` applies only to the input, because a result has another schema. */
 export async function showJob(
   { topic }: JobQueue,
-  stored: ReturnType<JobQueue['storedOf']>,
+  stored: ReturnType<JobQueue['admin']['storedOf']>,
   decode: Decode | undefined,
   lengthMax = PREVIEW_LENGTH,
 ): Promise<ShownJob> {

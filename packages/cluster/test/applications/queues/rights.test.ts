@@ -76,7 +76,7 @@ test(
     const limit = (walrus: Walrus, name = QUEUE, concurrencyPerTenant = 2) =>
       walrus.queue(name, { concurrencyPerTenant })
     await producer((walrus) => Promise.all([limit(walrus), limit(walrus)]))
-    const { settings } = await consumer(async (walrus) => (await limit(walrus)).status())
+    const { settings } = await consumer(async (walrus) => (await limit(walrus)).admin.status())
     expect(settings.concurrencyPerTenant).toBe(2)
     expect(await producer((walrus) => endOf(limit(walrus, QUEUE, 3)))).toMatchObject(FORBIDDEN)
 

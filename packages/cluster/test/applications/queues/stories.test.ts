@@ -126,7 +126,7 @@ test('a worker that has closed during an outage gets no jobs from the next leade
     await scene.run(process, () => worker.close())
     start(world, world.nodes[0])
     await world.pass(3000)
-    expect(await scene.with((jobs) => jobs.status())).toMatchObject({ workers: [] })
+    expect(await scene.with((jobs) => jobs.admin.status())).toMatchObject({ workers: [] })
   }))
 
 test('a deposed leader answers nothing, although it has not noticed the failover', () =>
