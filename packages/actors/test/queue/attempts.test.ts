@@ -148,6 +148,7 @@ test.for(['a deploy', 'a crash'])('the time that a job has run before %s does no
     const reopened = await kit.walrus.queue('jobs')
     await reopened.counts()
     await kit.advance(10_000)
+    expect((await reopened.admin.status()).stats.waitingSeconds).toBeCloseTo(10, 0)
     reopened.work(() => 1)
     await kit.advance(1000)
     expect((await attemptsOf(kit)).waited.sumSeconds).toBeCloseTo(13, 0)

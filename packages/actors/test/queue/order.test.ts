@@ -1,12 +1,41 @@
 // The order of ready jobs, and how long they have waited, through takeovers and workers' deaths.
 
 import { describe, expect, test } from 'vitest'
+import type { Grant } from '#actors/log/queue/protocol/messages.js'
+import { RUNNING } from '#actors/log/queue/service/job-table.js'
 import { QueueReader } from '#actors/log/queue/service/queue-reader.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { below, randomOf } from '../../../core/test/support/random.js'
 import type { Added } from './memory-log.js'
 import { EAGER, jobsOf, Script } from './script.js'
 import { TARGET } from './service-world.js'
+
+/** Also checks that a read-only log agrees with the service. */
+async function waitingSinceMs(world: Script): Promise<number | null> {
+  const { waitingSinceMs } = await world.ask({ op: 'status' })
+  const read = await new QueueReader(world.log).handle({ ...TARGET, op: 'status' }, world.clock.dateMs())
+  expect(read).toMatchObject({ waitingSinceMs })
+  return waitingSinceMs
+}
+
+/** Adds jobs, of which the worker then runs the first `running` for 8 s. */
+async function runForLong(world: Script, count: number, running = 1): Promise<Grant[]> {
+  world.add(...jobsOf(count))
+  await world.clock.pass(500)
+  world.beat()
+  const grants = await world.take({ parallel: running })
+  await world.clock.pass(8000)
+  expect((await world.counts())[RUNNING]).toBe(running)
+  return grants
+}
+
+const ENDS: Record<string, (world: Script, grants: Grant[]) => Promise<unknown>> = {
+  'is released': (world, grants) => world.report(grants, 'release'),
+  'is left behind': (world) => world.ask({ op: 'leave', worker: 1, isCrash: false }),
+  crashes: (world) => world.ask({ op: 'leave', worker: 1, isCrash: true }),
+  'is retried': (world, grants) => world.report(grants, 'retry', ['error', null]),
+  'is postponed': (world, grants) => world.report(grants, 'postpone'),
+}
 
 const idsOf = async (world: Script): Promise<string[]> =>
   (await world.take({ parallel: 100 })).map(([, , , record]) => record![0])
@@ -109,15 +138,61 @@ describe.for([
     expect(await idsOf(world)).toEqual(['ahead', 'right', 'behind'])
   })
 
-  test.for([1, 3])("a worker's death does not shorten the wait of %i jobs", async (count) => {
+  test("a worker's death does not shorten the wait of the jobs behind its own", async () => {
     const world = new Script(EAGER)
     const addedMs = world.clock.dateMs()
-    world.add(...jobsOf(count))
+    world.add(...jobsOf(3))
     await world.clock.pass(8000)
     expect(await world.take()).toHaveLength(1)
     await disturb(world)
     await world.ask({ op: 'leave', worker: 1, isCrash: true })
     expect((await world.ask({ op: 'status' })).waitingSinceMs).toBe(addedMs)
+  })
+
+  test.for(Object.keys(ENDS))('a job that %s waits from then on, and not while it ran', async (end) => {
+    const world = new Script(EAGER)
+    const grants = await runForLong(world, 1)
+    const beforeMs = world.clock.dateMs()
+    await ENDS[end](world, grants)
+    const afterMs = world.clock.dateMs()
+    await world.clock.pass(3000)
+    await disturb(world)
+    expect(await waitingSinceMs(world)).toSatisfy((ms) => ms >= beforeMs && ms <= afterMs)
+  })
+
+  test('released jobs go first, and hide no longer wait', async () => {
+    const world = new Script(EAGER)
+    const addedMs = world.clock.dateMs()
+    world.add({ id: 'came due', dueAt: addedMs + 4000 })
+    await world.report((await runForLong(world, 3, 2)).reverse(), 'release')
+    await disturb(world)
+    expect(await waitingSinceMs(world)).toBe(addedMs)
+    expect(await idsOf(world)).toEqual(['job 0', 'job 1', 'job 2', 'came due'])
+  })
+
+  test('a released job keeps its wait if its next worker does not start it, and passes it to its replacement', async () => {
+    const world = new Script(EAGER)
+    await world.report(await runForLong(world, 1), 'release')
+    const releasedMs = await waitingSinceMs(world)
+    await world.clock.pass(500)
+    expect(await world.take()).toHaveLength(1)
+    await disturb(world)
+    await world.ask({ op: 'withdraw', worker: 1, sequence: world.sequence })
+    expect(await waitingSinceMs(world)).toBe(releasedMs)
+    world.add({ id: 'job 0', replace: true })
+    await world.counts()
+    await disturb(world)
+    expect(await waitingSinceMs(world)).toBe(releasedMs)
+  })
+
+  test('a released job that is then retried waits from its due time', async () => {
+    const world = new Script(EAGER)
+    await world.report(await runForLong(world, 1), 'release')
+    const grants = await world.take()
+    await world.clock.pass(1000)
+    await world.report(grants, 'retry', ['error', null])
+    await disturb(world)
+    expect(await waitingSinceMs(world)).toBe((await world.get('job 0'))!.timeMs)
   })
 
   test('a job that was due yesterday has waited since it was added', async () => {

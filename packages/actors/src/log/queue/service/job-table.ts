@@ -93,7 +93,7 @@ const PAST_MS = 1000
 export const isOverdue = ({ dueMs, timestampMs }: NewJob): boolean =>
   dueMs !== undefined && dueMs < timestampMs - PAST_MS
 
-/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 stored none of the last five, nor 0.8.0 the last. */
+/** The rows of some jobs, and the names of their tenants. `durations` has a float for each row. 0.7.0 stored none of the last six, 0.8.0 neither of the last two, and 0.9.0 not the last. */
 export type TablePart = [
   rows: Uint8Array,
   tenants: [index: number, name: string][],
@@ -102,6 +102,7 @@ export type TablePart = [
   origins?: [job: number, origin: number][],
   saving?: number[],
   places?: [job: number, place: number][],
+  returns?: [job: number, returnedMs: number][],
 ]
 
 /** Spreads consecutive numbers evenly. */
@@ -144,6 +145,16 @@ export class JobList {
     return table.int(slot, PREVIOUS)
   }
 
+  /** For a list of waiting jobs: when the longest wait began; infinite if it is empty. Only jobs that have returned go before older ones. */
+  waitingSinceMs(table: JobTable): number {
+    let sinceMs = Number.POSITIVE_INFINITY
+    for (let slot = this.first; slot >= 0; slot = this.after(table, slot)) {
+      sinceMs = Math.min(sinceMs, table.waitingSinceMsOf(slot))
+      if (table.returnedMsOf(slot) === undefined) break
+    }
+    return sinceMs
+  }
+
   #link(table: JobTable, previous: number, next: number): void {
     if (previous < 0) this.first = next
     else table.setInt(previous, NEXT, next)
@@ -166,6 +177,8 @@ export class JobTable {
   readonly saving = new Set<number>()
   /** By job number: see `placeOf`. A done job has none. */
   readonly places = new Map<number, number>()
+  /** By job number: when it last returned from a worker. Only a waiting or running job has one. See `waitingSinceMsOf`. */
+  readonly returns = new Map<number, number>()
   /** By job number: see `NewJob.origin`. */
   readonly #origins = new Map<number, number>()
   size = 0
@@ -224,6 +237,15 @@ export class JobTable {
     return this.places.size === 0 ? job : (this.places.get(job) ?? job)
   }
 
+  /** A job that has returned from a worker waits from then on, but keeps the `TIME_MS` by which a replay orders it among delayed jobs. */
+  waitingSinceMsOf(slot: number): number {
+    return this.returnedMsOf(slot) ?? this.double(slot, TIME_MS)
+  }
+
+  returnedMsOf(slot: number): number | undefined {
+    return this.returns.size === 0 ? undefined : this.returns.get(this.double(slot, NUMBER))
+  }
+
   priorityOf(slot: number): number {
     return this.int(slot, FLAGS) >> 16
   }
@@ -232,6 +254,7 @@ export class JobTable {
     const before = this.stateOf(slot)
     if (state === DONE && this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
     if (state === DONE && this.places.size > 0) this.places.delete(this.double(slot, NUMBER))
+    if (this.returns.size > 0 && state !== WAITING && state !== RUNNING) this.returns.delete(this.double(slot, NUMBER))
     if (state < DONE) this.setDurationMs(slot, undefined)
     else if (before === RUNNING) this.setDurationMs(slot, Math.max(timeMs - this.double(slot, TIME_MS), 0))
     this.setInt(slot, FLAGS, (this.priorityOf(slot) << 16) | (Math.min(crashes, 0xff) << 8) | state)
@@ -376,6 +399,7 @@ export class JobTable {
     if (this.schedules.size > 0) this.schedules.delete(this.double(slot, NUMBER))
     if (this.saving.size > 0) this.saving.delete(this.double(slot, NUMBER))
     if (this.places.size > 0) this.places.delete(this.double(slot, NUMBER))
+    if (this.returns.size > 0) this.returns.delete(this.double(slot, NUMBER))
     if (this.#origins.size > 0) this.#origins.delete(this.double(slot, NUMBER))
     this.setDurationMs(slot, undefined)
     const index = this.int(slot, TENANT)
@@ -400,6 +424,7 @@ export class JobTable {
     const origins: [number, number][] = []
     const saving: number[] = []
     const places: [number, number][] = []
+    const returns: [number, number][] = []
     const durations = new Float32Array(from < this.#durations.length ? rows.length / STORED_INTS : 0)
     let length = 0
     for (let slot = from; slot < end; slot++) {
@@ -415,6 +440,8 @@ export class JobTable {
       if (this.saving.size > 0 && this.saving.has(this.double(slot, NUMBER))) saving.push(this.double(slot, NUMBER))
       if (this.places.size > 0 && this.places.has(this.double(slot, NUMBER)))
         places.push([this.double(slot, NUMBER), this.placeOf(slot)])
+      const returnedMs = this.returnedMsOf(slot)
+      if (returnedMs !== undefined) returns.push([this.double(slot, NUMBER), returnedMs])
       for (let field = 0; field < STORED_INTS; field++) rows[length++] = page[at + field]
       rows[length - STORED_INTS + FLAGS] = (page[at + FLAGS] & ~0xff) | this.storedStateOf(slot)
       const index = page[at + TENANT]
@@ -422,21 +449,33 @@ export class JobTable {
     }
     const part: TablePart = [new Uint8Array(rows.buffer, 0, 4 * length), [...tenants]]
     const hasDurations = durations.some((duration) => duration > 0)
-    if (hasDurations || schedules.length + origins.length + saving.length + places.length > 0)
+    const lastLength = places.length + returns.length
+    if (hasDurations || schedules.length + origins.length + saving.length + lastLength > 0)
       part.push(hasDurations ? new Uint8Array(durations.buffer, 0, (4 * length) / STORED_INTS) : null, schedules)
-    if (origins.length + saving.length + places.length > 0) part.push(origins)
-    if (saving.length + places.length > 0) part.push(saving)
-    if (places.length > 0) part.push(places)
+    if (origins.length + saving.length + lastLength > 0) part.push(origins)
+    if (saving.length + lastLength > 0) part.push(saving)
+    if (lastLength > 0) part.push(places)
+    if (returns.length > 0) part.push(returns)
     return part
   }
 
   /** Adds the part's jobs. Those that are known already stay as they are, because the entries have kept them up to date. */
-  load([bytes, tenants, durations, schedules = [], origins = [], saving = [], places = []]: TablePart): void {
+  load([
+    bytes,
+    tenants,
+    durations,
+    schedules = [],
+    origins = [],
+    saving = [],
+    places = [],
+    returns = [],
+  ]: TablePart): void {
     const floats = durations && new DataView(durations.buffer, durations.byteOffset, durations.length)
     for (const [job, schedule] of schedules) this.schedules.set(job, schedule)
     for (const [job, origin] of origins) this.#origins.set(job, origin)
     for (const job of saving) this.saving.add(job)
     for (const [job, place] of places) this.places.set(job, place)
+    for (const [job, returnedMs] of returns) this.returns.set(job, returnedMs)
     const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const names = new Map(tenants)
     for (let at = 0; at < bytes.length; at += STORED_ROW_BYTES) {

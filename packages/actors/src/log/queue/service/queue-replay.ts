@@ -158,7 +158,7 @@ export class QueueReplay {
   }
 
   #apply(entry: Entry, offset: number): void {
-    const { part, rows, removed, duplicates, hidden = [], places = [], ...head } = entry
+    const { part, rows, removed, duplicates, hidden = [], places = [], returns = [], ...head } = entry
     const { table } = this
     if (head.seen >= this.head.seen) this.head = head
     this.entryAt = offset
@@ -166,6 +166,7 @@ export class QueueReplay {
     if (part !== null) table.load(part)
     for (const row of rows) this.#applyRow(row, offset)
     for (const [number, place] of places) if (table.slotOf(number) >= 0) table.places.set(number, place)
+    for (const [number, returnedMs] of returns) if (table.slotOf(number) >= 0) table.returns.set(number, returnedMs)
     for (const number of duplicates) this.duplicates.add(number)
     for (const number of hidden) this.#hidden.add(number)
     // Without hooks they are not needed, and a service of 0.7.0 may have trimmed their records.

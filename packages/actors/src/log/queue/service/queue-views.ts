@@ -72,7 +72,7 @@ function figuresIn(table: JobTable): ServiceFigures {
   for (let slot = 0; slot < table.slotsEnd; slot++) {
     const state = table.stateOf(slot)
     if (state !== FREE && !table.isHidden(slot)) counts[state]++
-    if (state === WAITING) waitingSinceMs = Math.min(waitingSinceMs, table.double(slot, TIME_MS))
+    if (state === WAITING) waitingSinceMs = Math.min(waitingSinceMs, table.waitingSinceMsOf(slot))
   }
   const running = new Map<number, number>()
   for (const { worker } of table.leases.values()) running.set(worker, (running.get(worker) ?? 0) + 1)
