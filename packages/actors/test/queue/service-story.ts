@@ -545,9 +545,13 @@ export class ServiceStory implements Stage {
         this.#settled(list))) as SentJob[]
       const suspects = delayed.filter(({ crashes, timeMs }) => crashes && timeMs > clock.dateMs() + SETTLE_MS_MAX / 10)
       if (suspects.length > 0) void this.#endDelays(suspects)
-      const { counts } = (await (reader?.handle({ ...TARGET, op: 'counts' }, this.#model.dateMsMax) ??
+      const { counts, seen } = (await (reader?.handle({ ...TARGET, op: 'counts' }, this.#model.dateMsMax) ??
         this.#settled({ op: 'counts' }))) as SentCounts
-      return counts[0] + counts[1] + counts[2] === 0
+      // Finished jobs may fill the index for a moment, because none expires while a wait for a result is being renewed.
+      const hasUnread = log.batches.some(
+        ({ offset, jobs, isDamaged }) => jobs.length > 0 && !isDamaged && offset >= seen,
+      )
+      return counts[0] + counts[1] + counts[2] === 0 && !hasUnread
     }
     for (const untilMs = clock.nowMs() + SETTLE_MS_MAX; !(await isDone()); await this.#pass(2000)) {
       const stuck = [...this.#model.jobs.values()].filter((job) => !isFinished(job))
