@@ -8,10 +8,12 @@ import {
   systemErrorCode,
   tallyEntry,
 } from '@walrus-log/core'
+import { loadLater } from '../../runtime/load-part.js'
 import { type AckState, offsetOf } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import { currentPartitions } from '../client/added-partitions.js'
+import type { StoreCalls } from '../client/calls.js'
 import type { CursorLogPlace } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
@@ -34,6 +36,7 @@ export class CursorWriter {
   #producer: OwnProducer<Uint8Array>
   #compactAt: number
   #writtenBytes = 0
+  #store: Pick<StoreCalls, 'stored'> | undefined
 
   constructor(client: LogClient, { place, compactAt }: CursorLogPlace) {
     this.#client = client
@@ -85,9 +88,19 @@ export class CursorWriter {
     return {
       write: async (cursors) => {
         await writer.write(cursors)
-        if (shared.awaitsStore) await this.#client.storeControl.stored(true, CURSOR_TOPIC)
+        if (shared.awaitsStore) await this.#stored()
       },
     }
+  }
+
+  /** On a shared log, a worker thread does not ask through the host's thread, which may be blocked. */
+  async #stored(): Promise<void> {
+    const client = this.#client
+    if (this.#store === undefined) {
+      const relay = client.isShared ? await loadLater(() => import('../client/relay-port.js')) : undefined
+      this.#store = relay?.RelayPort.pastHost(client) ?? client.storeControl
+    }
+    await this.#store.stored(true, CURSOR_TOPIC)
   }
 
   /**

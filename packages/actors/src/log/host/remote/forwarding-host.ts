@@ -445,17 +445,9 @@ export class ForwardingHost implements LogHost, ForwardedCalls {
     return { ...stats, ...buffer, ...(scheduled !== null && { scheduled }) }
   }
 
-  async histories(slot: TopicSlot): Promise<History[]> {
-    return this.#calls.histories(this.#require(slot).config)
-  }
-
-  async cleaned(slot: TopicSlot, partition: number): Promise<number> {
-    return this.#calls.cleaned(this.#require(slot).partitions[partition].slot)
-  }
-
-  async purged(slot: TopicSlot, partition: number): Promise<number> {
-    return this.#calls.purged(this.#require(slot).partitions[partition].slot)
-  }
+  histories = (slot: TopicSlot): Promise<History[]> => this.#calls.histories(slot)
+  cleaned = (slot: TopicSlot, partition: number): Promise<number> => this.#calls.cleaned(slot, partition)
+  purged = (slot: TopicSlot, partition: number): Promise<number> => this.#calls.purged(slot, partition)
 
   queue(request: RelayedRequest): Promise<unknown> {
     return this.#calls.queue(request)
