@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { type ActorRef, type ActorSystem, WalrusError } from '#actors/index.js'
 import { startSystem, type Tally } from './fixture.js'
@@ -216,4 +216,28 @@ test.for([
       process.exit()`,
   })
   expect(run([], file('main.js'), names)).toEqual(['1,1', ''])
+})
+
+test.for(['.js', '.mjs'])('a TypeScript URL leads to the %s file that a bundler has made of it', (ending) => {
+  const url = program({
+    'src/main.ts': `
+      import { Walrus } from 'walrus-log'
+      await using walrus = await Walrus.open('data')
+      const queue = await walrus.queue('jobs')
+      queue.work(new URL('./jobs/double.ts', import.meta.url))
+      console.log(await queue.result((await queue.add(21)).id))`,
+    'src/jobs/double.ts': 'export default (input: number): number => 2 * input',
+  })
+  const { buildSync } = createRequire(createRequire(import.meta.url).resolve('tsx/package.json'))('esbuild')
+  buildSync({
+    absWorkingDir: fileURLToPath(url('.')),
+    entryPoints: ['src/main.ts', 'src/jobs/double.ts'],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    external: ['walrus-log'],
+    outdir: 'out',
+    outExtension: { '.js': ending },
+  })
+  expect(run([], url(`out/main${ending}`))).toEqual(['42', ''])
 })

@@ -20,6 +20,16 @@ export function sourceOf(url: string, exists: (file: string) => boolean, isPrefe
   return ['ts', 'tsx'].map((ending) => url.slice(0, -2) + ending).find((source) => exists(fileURLToPath(source)))
 }
 
+/** Returns the file that a missing TypeScript file was built to, if there is one. Compilers and bundlers do not rewrite a module's URL. */
+export function builtOf(url: string, exists: (file: string) => boolean): string | undefined {
+  const ending = TYPESCRIPT.exec(url)?.[0]
+  if (ending === undefined || !url.startsWith('file:') || exists(fileURLToPath(url))) return undefined
+  // tsc keeps the ending's kind of module. A bundler gives all its files the same ending.
+  return [ending.replace(/tsx?$/, 'js'), '.js', '.mjs', '.cjs']
+    .map((built) => url.slice(0, -ending.length) + built)
+    .find((built) => exists(fileURLToPath(built)))
+}
+
 /**
  * Finds a transpiler that the user has installed, directly or through tsx, vite or vitest. Searches from the module, then from the working
  * directory, then from preloads such as `--import tsx`.
