@@ -4,9 +4,12 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { endTurn } from '../log/client/turn.js'
 import { type DueClock, thisClock } from '../runtime/due-alarm.js'
 import { simulation } from '../runtime/simulation.js'
+import type { ModuleCopies } from '../runtime/threads/module-copies.js'
 import { installVirtualTime, type VirtualThread } from './virtual-time.js'
 
 export interface KitThread extends VirtualThread {
+  /** The modules of the current process. */
+  modules(): ModuleCopies
   /** See `simulation.onKill`. */
   onKill(release: () => void): void
   /** See `simulation.unlessStalled`. */
@@ -52,6 +55,33 @@ function replaceDate(realm: typeof globalThis): () => void {
   }
 }
 
+/** The functions of `Temporal.Now` that take a time zone, each with its conversion. */
+const ZONED_NOWS: Record<string, (now: Temporal.ZonedDateTime) => unknown> = {
+  zonedDateTimeISO: (now) => now,
+  plainDateTimeISO: (now) => now.toPlainDateTime(),
+  plainDateISO: (now) => now.toPlainDate(),
+  plainTimeISO: (now) => now.toPlainTime(),
+}
+
+/** Makes a realm's `Temporal.Now` follow the running kit. Returns the function that undoes this. */
+function replaceTemporalNow({ Temporal: temporal }: typeof globalThis): () => void {
+  // Node can be built without Temporal.
+  if (temporal === undefined) return () => {}
+  const { Now, Instant } = temporal
+  const real = Object.getOwnPropertyDescriptors(Now)
+  const { instant: realInstant } = Now
+  const instant = (): Temporal.Instant => {
+    const thread = running()
+    return thread === undefined ? realInstant() : Instant.fromEpochMilliseconds(thread.dateMs())
+  }
+  Now.instant = instant
+  for (const [name, convert] of Object.entries(ZONED_NOWS))
+    Reflect.set(Now, name, (zone: Temporal.TimeZoneLike = Now.timeZoneId()) =>
+      convert(instant().toZonedDateTimeISO(zone)),
+    )
+  return () => void Object.defineProperties(Now, real)
+}
+
 const UUID = 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'
 
 function install(): () => void {
@@ -59,7 +89,8 @@ function install(): () => void {
   const caller = (Reflect.get(globalThis, CALLER_REALM) as WeakRef<typeof globalThis> | undefined)?.deref()
   const realms = caller === undefined ? [globalThis] : [globalThis, caller]
   const restoreTimers = installVirtualTime(running, realms)
-  const restoreDates = realms.map(replaceDate)
+  const restoreDates = [...realms.map(replaceDate), ...realms.map(replaceTemporalNow)]
+  simulation.modules = () => running()?.modules()
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
   simulation.whileClockMoves = (wait) => Promise.race([wait, running()?.clockStopped() ?? wait])
@@ -77,7 +108,7 @@ function install(): () => void {
     Reflect.deleteProperty(thisClock, 'recheckMs')
     thisClock.after = real.after
     Object.assign(simulation, real.simulation)
-    for (const restore of restoreDates) restore()
+    for (const restore of restoreDates.toReversed()) restore()
     restoreTimers()
     endTurn()
     // Turn off context tracking, because it slows down every promise in the thread.

@@ -11,6 +11,7 @@ import { LargeBatches } from '../log/lanes/large-batches.js'
 import type { WriterStart, WriterThreads } from '../log/write/writer-threads.js'
 import { loadPart } from '../runtime/load-part.js'
 import { SharedMemory } from '../runtime/memory/shared-memory.js'
+import { ModuleCopies } from '../runtime/threads/module-copies.js'
 import { loadModule } from '../runtime/threads/module-loader.js'
 import type { ActorDefinition } from '../system/kernel/definition.js'
 import type { SystemHost } from '../system/system-host.js'
@@ -37,6 +38,7 @@ const load = (url: string): Promise<unknown> => loadPart(() => loadModule(url))
  */
 export class KitProcess {
   readonly walrus: Walrus
+  readonly modules = new ModuleCopies()
   readonly #thread: VirtualThread
   readonly #host: KitHost
   readonly #system: SystemHost
@@ -104,6 +106,7 @@ export class KitProcess {
   release(): void {
     this.#host.memory.markClosed()
     this.#host.groups.close()
+    this.modules.close()
   }
 }
 

@@ -57,8 +57,7 @@ export function memoryDestination(log: MemoryLog): Destination {
       return partition.ends
     },
     offsetOfTime: async (place, timestampMs) => log.partition(place).offsetOfTime(timestampMs),
-    histories: async ({ createdMs, partitions }) =>
-      Array.from({ length: partitions }, () => [{ id: createdMs, offset: 0 }]),
+    histories: async ({ partitions }) => Array.from({ length: partitions }, () => [{ id: log.epochId, offset: 0 }]),
     openProducer: async (name, places) => openProducer(name, places),
     append: async (place, { batch, isFirst }) => log.partition(place).append(batch, isFirst),
     async ends(place, beyond) {

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import {
   alteredTopicConfig,
   changedTopicConfig,
@@ -22,6 +23,11 @@ export interface MemoryTopic {
 /** The topics of a kit, including the hidden ones. They survive simulated crashes. Retention and compaction remove nothing. */
 export class MemoryLog {
   onStored: OnStored | undefined
+  /**
+   * The only epoch of each partition. It tells this log's positions from those of another kit, which may have the same clock and seed. It
+   * always has nine digits in base 36, so that a position's length does not vary between runs.
+   */
+  readonly epochId = randomInt(36 ** 8, 36 ** 9)
   readonly #topics = new Map<string, MemoryTopic>()
   #createdMs = 0
 

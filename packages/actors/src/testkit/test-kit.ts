@@ -31,7 +31,7 @@ export interface TestKit {
   until<Value>(promise: Promise<Value>, withinMs?: number): Promise<Value>
   /**
    * Kills the simulated process immediately, and starts a new one with the stored records. Pending promises of the old process never
-   * settle, and no hook runs. Start the application again with the new `walrus`.
+   * settle, and no hook runs. Start the application again with the new `walrus`, which loads each module that is passed by URL afresh.
    */
   crash(options?: {
     /** Advances the clock by this many milliseconds before the new process starts. Nothing runs during that outage. Default: 0. */

@@ -61,6 +61,7 @@ class VirtualKit implements TestKit {
       dateMs: () => startMs + Math.floor(loop.nowMs),
       random: seededRandom(seed),
       after: (ms, action) => (this.#isAlive ? loop.after(ms, () => inThread(this.#thread, action)) : { cancel() {} }),
+      modules: () => this.#process.modules,
       onKill: (release) => this.#releases.push(release),
       stalled: async () => {
         for (await loop.idle(); this.#busy !== undefined; await loop.idle()) await this.#driven

@@ -3,8 +3,8 @@ import type { TestKit, TestKitOptions } from './test-kit.js'
 
 /**
  * Runs `test` with a `Walrus` that keeps its log in memory and runs in this thread. In `test`, and in everything that it starts,
- * `Date.now()`, `new Date()` and all timers of Walrus follow the kit's clock. Node's own timers and I/O stay real. When `test` ends, the
- * simulated process is killed. Settles like `test`.
+ * `Date.now()`, `new Date()`, `Temporal.Now` and all timers of Walrus follow the kit's clock. Node's own timers and I/O stay real. When
+ * `test` ends, the simulated process is killed. Settles like `test`.
  *
  * @example
  * ```js

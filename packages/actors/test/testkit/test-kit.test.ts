@@ -558,3 +558,39 @@ test('a topic of the kit appends without a producer', () =>
     await jobs.appendBatch(['two', 'three'])
     expect(await valuesOf(jobs)).toEqual(['one', 'two', 'three'])
   }))
+
+test("Temporal.Now follows the kit's clock inside the test, and the real one outside it", async () => {
+  const { Now } = Temporal
+  const before = { ...Object.getOwnPropertyDescriptors(Now) }
+  const isRunning = Promise.withResolvers<void>()
+  const outside = isRunning.promise.then(() => Now.instant().epochMilliseconds - Date.now())
+  await withTestKit(async ({ advance }) => {
+    isRunning.resolve()
+    await advance(DAY_MS + MINUTE_MS)
+    expect(Now.instant().epochMilliseconds).toBe(Date.now())
+    expect(Now.zonedDateTimeISO()).toMatchObject({ epochMilliseconds: Date.now(), timeZoneId: Now.timeZoneId() })
+    const inTokyo = [Now.plainDateTimeISO, Now.plainDateISO, Now.plainTimeISO].map((now) => String(now('Asia/Tokyo')))
+    expect(inTokyo).toEqual(['2030-01-02T09:01:00', '2030-01-02', '09:01:00'])
+  })
+  expect(Math.abs(await outside)).toBeLessThan(MINUTE_MS)
+  expect(Object.getOwnPropertyDescriptors(Now)).toEqual(before)
+})
+
+test("a position survives a crash, and another kit's position is refused", async () => {
+  async function read(walrus: Walrus, positions: string[]) {
+    const topic = await jobsOf(walrus)
+    await topic.append('a job')
+    const batches = await Array.fromAsync(topic.read({ positions }))
+    return { offsets: batches.map(({ baseOffset }) => baseOffset), positions: batches.at(-1)!.positions }
+  }
+  const positions = await withTestKit(async (kit) => {
+    const { positions } = await read(kit.walrus, [])
+    await kit.crash()
+    expect((await read(kit.walrus, positions)).offsets).toEqual([1])
+    return positions
+  })
+  await withTestKit(async ({ walrus }) => {
+    await (await jobsOf(walrus)).append('would be skipped')
+    await expect(read(walrus, positions)).rejects.toMatchObject({ code: 'LOG_DIVERGED' })
+  })
+})
