@@ -1,3 +1,11 @@
+/** The user's modules in one simulated process. */
+interface SimulatedModules {
+  /** The exports of each URL. */
+  readonly loaded: Map<string, Readonly<Record<string, unknown>>>
+  /** The URL under which this process imports a file. */
+  copyOf(url: string): string
+}
+
 /** Hooks that the test kit replaces to simulate a process inside the test's thread. They do nothing otherwise. */
 export const simulation = {
   /** Binds `call` to the caller's simulated process, regardless of the async context it is later called in. */
@@ -6,6 +14,8 @@ export const simulation = {
   onKill(_release: () => void): void {},
   /** Whether the caller is in a simulated process. Undefined without the kit, because it is asked for each message. */
   isRunning: undefined as (() => boolean) | undefined,
+  /** Undefined unless the caller is in a simulated process. */
+  modules: (): SimulatedModules | undefined => undefined,
   /** A random UUID that follows the seed. */
   uuid: (): string | undefined => undefined,
   /** Like `wait`, for a pause that only saves wake-ups. It ends when the test stops moving the clock, so that the test finds all work done. */
