@@ -241,13 +241,17 @@ class Incarnation implements CommandOperations, TracedIncarnation, ReminderScope
     const persisted = this.#lastPersisted
     this.#lastPersisted = undefined
     if (result === persisted && result !== undefined) return result
-    if (isThenable(result)) return this.#afterPromise(result)
+    if (isThenable(result)) return this.#afterPromise(result, cause)
+    cause?.onReturned?.()
     return this.#require().isDurable ? result : this.#durably(result)
   }
 
-  #afterPromise(result: PromiseLike<unknown>): Promise<unknown> {
+  #afterPromise(result: PromiseLike<unknown>, cause: EventCause | undefined): Promise<unknown> {
     return Promise.resolve(result).then(
-      (value) => this.#durably(value),
+      (value) => {
+        cause?.onReturned?.()
+        return this.#durably(value)
+      },
       (error) => this.#failLater(error, true),
     )
   }

@@ -50,6 +50,8 @@ export interface EventCause {
   readonly isAbandoned: boolean
   /** Set if its events, or later ones, are already stored. */
   readonly unanswered: PendingCommand | undefined
+  /** Called when its handler has succeeded. The answer may still wait for the disk. */
+  onReturned?(): void
 }
 
 /** A command whose answer was lost in a crash, after its own events or later ones were stored. */

@@ -10,6 +10,8 @@ export const simulation = {
   uuid: (): string | undefined => undefined,
   /** Like `wait`, for a pause that only saves wake-ups. It ends when the test stops moving the clock, so that the test finds all work done. */
   whileClockMoves: (wait: Promise<unknown>): Promise<unknown> => wait,
+  /** Resolves after the log's next write, trim or deletion. It replaces the pause of a poll, because the clock may stand still. */
+  nextChange: (): Promise<void> | undefined => undefined,
   /** Like `wait`, but also resolves once nothing is left to do and the test is not moving the clock. */
   unlessStalled: (wait: Promise<unknown>): Promise<unknown> => wait,
 }

@@ -1,6 +1,8 @@
 import { invalidOption } from '@walrus-log/core'
 import type { ControlCalls } from '../log/client/calls.js'
 import { unknownTopicError } from '../log/common/errors.js'
+import { drainTurnOf } from '../log/groups/drain.js'
+import type { GroupClient, OpenConsumer } from '../log/groups/group-client.js'
 import type { Topic } from '../log/topic.js'
 import type { ContextParts } from '../system/kernel/context-types.js'
 import { type ActorRef, isActorRef, type MessageName } from '../system/kernel/ref.js'
@@ -36,6 +38,23 @@ export async function subscribe<Value, P extends object>(
     watch: (signal) => walrus.watch(ref, { signal }),
     options: filled,
   })
+}
+
+/** Makes `walrus.close({ drainMs })` stop the subscription. Otherwise it ends with its consumer, as `'closed'`. */
+export function drainWithLog(subscription: Subscription, { parts }: Topic<unknown>, { consumers }: GroupClient): void {
+  let isDraining = false
+  const drained: OpenConsumer = {
+    notice() {},
+    end: async () => {},
+    drainTurn: drainTurnOf(parts.place.config),
+    drain() {
+      isDraining = true
+      return subscription.stop({ deadlineMs: Number.POSITIVE_INFINITY })
+    },
+    abortHandler: () => (isDraining ? subscription.stop({ deadlineMs: 0 }).then(() => {}) : undefined),
+  }
+  consumers.add(drained)
+  void subscription.ended.then(() => consumers.delete(drained))
 }
 
 /** Opens a topic without creating it. */

@@ -1,8 +1,10 @@
 import { backoffMs, WalrusError, whenAborted } from '@walrus-log/core'
 import type { CallOptions } from '../log/common/call-options.js'
 import { awaitEnd } from '../log/common/call-options.js'
+import { isLackOfRoom } from '../log/common/disk-room.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
+import { isNonRetryable } from '../log/handlers/non-retryable-error.js'
 import type { LogRecord } from '../log/read/batch.js'
 import { withinDeadline } from '../runtime/deadline.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
@@ -328,7 +330,14 @@ function isHandled(error: unknown): boolean {
 /** Whether the actor may still handle the message, for example after a restart. If the actor has ended, the watch reports that. */
 function isWorthRetrying(error: unknown): boolean {
   const { code } = error as Partial<WalrusError>
-  return code === 'ACTOR_FAILED' || code === 'ACTOR_STOPPED' || code === 'MAILBOX_FULL'
+  if (code === 'ACTOR_FAILED') return !endsRetries(error)
+  return code === 'ACTOR_STOPPED' || code === 'MAILBOX_FULL'
+}
+
+/** Whether the handler has thrown a `NonRetryableError`, which arrives as a cause. As in `each`, a lack of room is never the record's fault. */
+export function endsRetries(error: unknown): boolean {
+  const { code, cause } = error as Partial<WalrusError>
+  return code === 'ACTOR_FAILED' && isNonRetryable(cause) && !isLackOfRoom(cause)
 }
 
 export function endOf(error: Error): SubscriptionEnd {

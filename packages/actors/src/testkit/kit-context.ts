@@ -13,6 +13,8 @@ export interface KitThread extends VirtualThread {
   stalled(): Promise<void>
   /** See `simulation.whileClockMoves`. */
   clockStopped(): Promise<void>
+  /** See `simulation.nextChange`. */
+  nextChange(): Promise<void>
 }
 
 const context = new AsyncLocalStorage<KitThread>()
@@ -63,6 +65,7 @@ function install(): () => void {
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.unlessStalled = (wait) => Promise.race([wait, running()?.stalled() ?? wait])
   simulation.whileClockMoves = (wait) => Promise.race([wait, running()?.clockStopped() ?? wait])
+  simulation.nextChange = () => running()?.nextChange()
   simulation.isRunning = () => running() !== undefined
   simulation.uuid = () => running() && UUID.replace(/x/g, () => Math.floor(running()!.random() * 16).toString(16))
   simulation.bind = (call) => {

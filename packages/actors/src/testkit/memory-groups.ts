@@ -152,7 +152,8 @@ export class MemoryGroups {
     const { configs } = this.#log
     const { table } = this.#cursors
     table.forget((key) => !configs.some(({ name, createdMs }) => name === key.topic && createdMs === key.createdMs))
-    return groupsOf(table, topic ?? undefined, (key) => this.#groups.get(groupKeyText(key))?.group.assignments)
+    const groups = groupsOf(table, topic ?? undefined, (key) => this.#groups.get(groupKeyText(key))?.group.assignments)
+    return this.transactions.withApplying(groups)
   }
 
   /** See `Destination.changeGroup`. */

@@ -24,6 +24,7 @@ export class MemoryLog {
   onStored: OnStored | undefined
   readonly #topics = new Map<string, MemoryTopic>()
   #createdMs = 0
+  #change: PromiseWithResolvers<void> | undefined
 
   get configs(): TopicConfig[] {
     const names = [...this.#topics.keys()].filter((name) => !isInternalTopic(name)).sort()
@@ -67,7 +68,18 @@ export class MemoryLog {
   }
 
   #newPartition(): MemoryPartition {
-    return new MemoryPartition((records, bytes) => this.onStored?.(records, bytes))
+    return new MemoryPartition((records, bytes) => this.onStored?.(records, bytes), this.#onChange)
+  }
+
+  /** Resolves at the next write, trim or deletion in any topic. */
+  nextChange(): Promise<void> {
+    this.#change ??= Promise.withResolvers()
+    return this.#change.promise
+  }
+
+  readonly #onChange = (): void => {
+    this.#change?.resolve()
+    this.#change = undefined
   }
 
   alter(name: string, request: TopicRequest, createdMs: number): TopicConfig {

@@ -47,9 +47,12 @@ export class MemoryPartition {
   #next = 0
   #wakes: (() => void)[] = []
   readonly #onStored: OnStored
+  readonly #onWake: (() => void) | undefined
 
-  constructor(onStored: OnStored) {
+  /** `onWake` is called at each `wake`. */
+  constructor(onStored: OnStored, onWake?: () => void) {
     this.#onStored = onStored
+    this.#onWake = onWake
   }
 
   get ends(): PartitionEnds {
@@ -156,6 +159,7 @@ export class MemoryPartition {
 
   wake(): void {
     for (const wake of this.#wakes.splice(0)) wake()
+    this.#onWake?.()
   }
 }
 

@@ -66,6 +66,8 @@ class VirtualKit implements TestKit {
         for (await loop.idle(); this.#busy !== undefined; await loop.idle()) await this.#driven
       },
       clockStopped: async () => this.#moving?.promise,
+      // The writer first learns of its outcome.
+      nextChange: () => this.#log.nextChange().then(() => new Promise((resolve) => this.#thread.after(0, resolve))),
     }
   }
 

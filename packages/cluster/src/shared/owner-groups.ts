@@ -123,7 +123,8 @@ export class OwnerGroups {
   async groups(topic: string | null): Promise<GroupCursors[]> {
     // Do not create the cursor log just to list its groups.
     if (this.#starting === undefined && !(await (await this.#opened).hasCursors())) return []
-    return (await this.#start()).groups(topic ?? undefined)
+    const groups = await (await this.#start()).groups(topic ?? undefined)
+    return (await (await this.#opened).coordinatorParts()).withApplying(groups)
   }
 
   async change(change: GroupChange): Promise<void> {

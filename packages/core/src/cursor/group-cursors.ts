@@ -25,6 +25,11 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   pauseGeneration?: number
   /** The topics that the group's transactions have appended to. Omitted if there are none. */
   outputs?: string[]
+  /**
+   * With `outputs`: the tokens of the group's committed transactions whose records cannot all be read yet. Null while the coordinator is
+   * recovering. Omitted by a read-only log, and by 0.9.0.
+   */
+  applying?: string[] | null
   /** Sorted by partition. */
   cursors: (CursorEntry & {
     /** What retention and trims have taken from the group in this partition. */

@@ -1,5 +1,5 @@
 import { type Clock, invalidOption } from '@walrus-log/core'
-import { isBytes } from '../values/codec.js'
+import { encodeKey } from '../values/codec.js'
 
 /**
  * Chooses a record's partition: the producer's `fixed` partition if it has one, otherwise by key, otherwise round-robin. In the last case
@@ -49,13 +49,12 @@ export function murmur2(bytes: Uint8Array): number {
   return hash ^ (hash >>> 15)
 }
 
-/** The partition that a key maps to. Throws `INVALID_ARGUMENT` for an invalid key or partition count. */
-export function partitionOfKey(key: Uint8Array, partitions: number): number {
-  if (!isBytes(key)) {
-    throw invalidOption('key', 'a Uint8Array', key)
-  }
+/** The partition that a key maps to. A string is encoded as UTF-8, as in `append`. Throws `INVALID_ARGUMENT` for an invalid key or partition count. */
+export function partitionOfKey(key: string | Uint8Array, partitions: number): number {
+  const bytes = encodeKey(key)
+  if (bytes === undefined) throw invalidOption('key', 'a string or a Uint8Array', key)
   if (!Number.isSafeInteger(partitions) || partitions < 1) {
     throw invalidOption('partitions', 'a positive integer', partitions)
   }
-  return (murmur2(key) & 0x7fff_ffff) % partitions
+  return (murmur2(bytes) & 0x7fff_ffff) % partitions
 }

@@ -92,6 +92,8 @@ export class LedgerName {
   applying = new Map<TransactionApplier, number>()
   /** The group of the transaction that is being applied. */
   group: string | undefined
+  /** The token of that transaction. `stored` gets it only after its cursors have become visible. */
+  token = ''
   users = 0
   /** Monotonic, so that a clock that jumps cannot expire a name whose client is still retrying. */
   usedMs: number
@@ -256,11 +258,12 @@ export class Ledger {
 
   #duesOf(
     name: LedgerName,
-    { firsts, group }: NonNullable<LedgerRecord['plan']>,
+    { firsts, group, token }: NonNullable<LedgerRecord['plan']>,
     item: StagingItem,
     commit: DecidedBatch['commit'],
   ): DecidedBatch[] {
     name.group = group
+    name.token = token
     return item.header.parts.map((part) => {
       const sequence = firsts[targetText(part)] + part.before
       const applier = this.#applier(part)
@@ -470,6 +473,14 @@ export class Ledger {
   async appliedFor(group: CursorKey['group']): Promise<void> {
     const names = [...this.#allNames()].filter((name) => name.group === group)
     await Promise.all(names.map((name) => this.applied(name)))
+  }
+
+  /** By group: the tokens of the transactions that `appliedFor` would wait for. */
+  applyingByGroup(): Map<string, string[]> {
+    const tokens = new Map<string, string[]>()
+    for (const name of this.#allNames())
+      if (name.group !== undefined && !name.isApplied) tokens.getOrInsert(name.group, []).push(name.token)
+    return tokens
   }
 
   /** Resolves when the committed records of this topic, or of all topics, are appended or keep failing. */
