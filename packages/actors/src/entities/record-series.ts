@@ -12,8 +12,8 @@
 import { assert } from '@walrus-log/core'
 import type { EntityMessage, SeriesAnswer, SeriesOwner } from './routing/messages.js'
 
-/** No record starts later than this. Slow handlers gain nothing from sharing a sync, and their sender may be waiting to stop. */
-const SERIES_MS_MAX = 500
+/** No record starts later than this. Slow handlers gain nothing from sharing a sync, and the partition's other events wait with theirs. */
+const SERIES_MS_MAX = 250
 
 /** The entity, as seen by a series. */
 export interface SeriesPort {
@@ -60,12 +60,13 @@ export class RecordSeries implements SeriesOwner {
     this.#isStopped = true
   }
 
-  onDecided(part: EntityMessage): void {
-    if (part !== this.#undecided) return
+  onDecided(part: EntityMessage): boolean {
+    if (part !== this.#undecided) return false
     this.#undecided = undefined
-    if (this.#started === this.#parts.length) return
+    if (this.#started === this.#parts.length) return false
     this.#open++
     this.#port.soon(this.#proceed)
+    return true
   }
 
   onEnded(part: EntityMessage, hasFailed: boolean): void {

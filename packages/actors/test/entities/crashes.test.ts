@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
 import { entityOptionsOf } from '#actors/entities/entity-type.js'
-import type { DeduplicationKey } from '#actors/entities/routing/messages.js'
+import type { DeduplicationKey, SeriesAnswer } from '#actors/entities/routing/messages.js'
 import { PartitionRoutes } from '#actors/entities/routing/partition-routes.js'
 import { Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
@@ -46,6 +46,13 @@ function crashingType(seed = 1, idleMs = 60_000) {
         addAfter: (ms: number, item: unknown) => sleep(ms).then(() => persist(item)),
         relay: (key: string, item: unknown) => own.get(key).request('add', [item], undefined, { timeoutMs: 1_000 }),
         explode: (afterMs: number) => (afterMs > 0 ? sleep(afterMs).then(crash) : crash()),
+        async onRecords([{ value, kind }]: { value: number; kind: string }[]) {
+          if (kind === 'bad') throw new Error('bad')
+          if (kind === 'explodes') await crash()
+          if (kind === 'slow') await sleep(100)
+          if (kind !== 'skipped') await persist(value)
+          if (kind === 'lingers') await sleep(100)
+        },
         all: state,
       }),
     }
@@ -118,6 +125,49 @@ async function runStory(seed: number): Promise<void> {
 
 test('only the messages that crash the process are refused', async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runStory)
+  expect(failed).toEqual([])
+})
+
+/** Sends one key's records in series of random lengths, as a subscription does. Some are sent twice, as after a timeout or a rebalance. */
+async function runSeriesStory(seed: number): Promise<void> {
+  const { log, send, ask, outcome, pass, kill } = crashingType(seed)
+  const random = randomOf(seed)
+  const KINDS = ['stored', 'stored', 'stored', 'stored', 'skipped', 'skipped', 'slow', 'lingers', 'bad']
+  const records = Array.from({ length: 60 }, (_, value) => ({ value, kind: KINDS[below(random, KINDS.length)] }))
+  records[below(random, records.length)].kind = 'explodes'
+  const sendSeries = (from: number, count: number): Promise<unknown> => {
+    const followers = records.slice(from + 1, from + count)
+    const more = followers.length === 0 ? [] : [followers, followers.map(({ value }) => [value, 0, 0])]
+    return send(['source', from, 0, 0], 'a', 'onRecords', [records[from]], ...more)
+  }
+  const refused: number[] = []
+  let disturbances = 2
+  for (let next = 0, isAlone = false; next < records.length;) {
+    const count: number = isAlone ? 1 : 1 + below(random, 12)
+    const mishap = below(random, 8)
+    if (mishap < 3) {
+      void sendSeries(next, 1 + below(random, 12))
+      await pass(STEP_MS * below(random, 3))
+    }
+    if (mishap === 0 && disturbances-- > 0) kill()
+    log.failureRate = mishap === 1 ? 0.1 : 0
+    const answering = sendSeries(next, count)
+    await pass(STEP_MS)
+    log.failureRate = 0
+    const answer = (await outcome(answering)) as SeriesAnswer | string | null | undefined
+    expect(answer).not.toBe('no answer')
+    if (typeof answer === 'string') refused.push(next)
+    const { handled = 1, hasFailed = false } = typeof answer === 'object' && answer !== null ? answer : {}
+    next += handled
+    isAlone = hasFailed
+  }
+  const valuesOf = (...kinds: string[]) => records.filter(({ kind }) => kinds.includes(kind)).map(({ value }) => value)
+  expect(refused).toEqual(valuesOf('bad', 'explodes'))
+  expect(await outcome(ask('a', 'all'))).toEqual(valuesOf('stored', 'slow', 'lingers'))
+}
+
+test('the records of a series count once and in order, and only the bad ones are refused', async () => {
+  const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runSeriesStory)
   expect(failed).toEqual([])
 })
 

@@ -1,4 +1,4 @@
-import { queueMicrotask } from '../../runtime/timers.js'
+import { queueMicrotask, setImmediate } from '../../runtime/timers.js'
 import { toError } from '../../system/kernel/errors.js'
 import type { LogPartition, NewRecords, SoleWriter } from './entity-log.js'
 import { OwnOffsets } from './own-offsets.js'
@@ -29,6 +29,8 @@ export class TurnWriter {
   #gate = Promise.resolve()
   /** The number of batches that are held back by `holdUntil`, plus one for each `gate` that is still pending. */
   #gated = 0
+  /** Set by `expectMore`, until the next turn. */
+  #expectsMore = false
 
   /** `offsetEnd`: the end of the partition after `writer` acquired it. `onFailure` is called once, before any append's callback gets the error. */
   constructor(
@@ -51,10 +53,24 @@ export class TurnWriter {
   }
 
   append<Records extends NewRecords>(records: Records, done: OnAppended<Records>): void {
-    if (this.#records.length === 0) queueMicrotask(this.#send)
+    if (this.#records.length === 0) queueMicrotask(this.#sendUnlessMore)
     this.#records.push(records)
     this.#callbacks.push(done as OnAppended)
     if (this.#records.length >= this.#batchMax) this.#send()
+  }
+
+  /**
+   * Call after an `append` that another will follow at once. The batch then stays open for as long as each turn of the event loop repeats
+   * this call, because the kernel yields every millisecond, and each part would get a sync of its own.
+   */
+  expectMore(): void {
+    this.#expectsMore = true
+  }
+
+  readonly #sendUnlessMore = (): void => {
+    if (!this.#expectsMore || this.#records.length === 0) return this.#send()
+    this.#expectsMore = false
+    setImmediate(this.#sendUnlessMore)
   }
 
   /** Later appends reach the log only after `gate` resolves, and fail if it rejects. */

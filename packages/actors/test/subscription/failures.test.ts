@@ -1,0 +1,72 @@
+import { expect, test } from 'vitest'
+import { defineActor, defineJournaledActor, NonRetryableError, WalrusError, withTestKit } from '#actors/index.js'
+import { openLog, temporaryDirectory } from '../log/fixture.js'
+import { collectWarnings, FAULTY, fill, inject, numbers, untilHit } from '../transaction/support.js'
+
+interface Sink {
+  onRecords(records: { value: number }[]): void
+}
+
+const KINDS = {
+  plain: (sink: Sink) => defineActor<Sink>(() => sink),
+  journaled: (sink: Sink) =>
+    defineJournaledActor<Sink, number, number>({ topic: 'journal', initial: 0, apply: (sum) => sum, commands: () => sink }),
+}
+const ONE_BY_ONE = { group: 'g', recordsMax: 1, inFlightMax: 1 }
+const QUIET = { onEvent() {} }
+
+test.for(['plain', 'journaled'] as const)("a %s actor's NonRetryableError ends the subscription at that record", (kind) =>
+  withTestKit(async (kit) => {
+    const warnings = collectWarnings()
+    const topic = await fill(kit.walrus, 'in', 4)
+    const calls: number[] = []
+    const onRecords: Sink['onRecords'] = ([{ value }]) => {
+      calls.push(value)
+      if (value === 2) throw new NonRetryableError('never')
+    }
+    const subscription = await kit.walrus.subscribe(topic, await kit.walrus.spawn(KINDS[kind]({ onRecords })), ONE_BY_ONE)
+    expect(await kit.until(subscription.ended)).toMatchObject({
+      reason: 'failed',
+      error: { code: 'ACTOR_FAILED', cause: { message: 'never' } },
+    })
+    expect([calls, (await topic.describeGroup('g')).lag]).toEqual([[0, 1, 2], 2])
+    expect(warnings).toEqual([expect.stringContaining('delivers no more records')])
+  }, QUIET),
+)
+
+test('a handler that finds no room is repeated, even if it calls that final', () =>
+  withTestKit(async (kit) => {
+    const topic = await fill(kit.walrus, 'in', 2)
+    const freedMs = Date.now() + 3_600_000
+    const onRecords = (): void => {
+      if (Date.now() < freedMs) throw new NonRetryableError('no', { cause: new WalrusError('DISK_FULL', 'full') })
+    }
+    const subscription = await kit.walrus.subscribe(topic, await kit.walrus.spawn(KINDS.plain({ onRecords })), ONE_BY_ONE)
+    expect(await kit.until(Promise.race([topic.caughtUp('g'), subscription.ended]), 3_700_000)).toBeUndefined()
+  }, QUIET))
+
+test('a subscription waits while its cursor cannot be written for lack of room', async () => {
+  collectWarnings()
+  const directory = temporaryDirectory()
+  const walrus = await openLog(directory, { ...FAULTY, ...QUIET })
+  const topic = await fill(walrus, 'in', 1)
+  const seen = new Set<number>()
+  const actor = await walrus.spawn(KINDS.plain({ onRecords: ([{ value }]) => void seen.add(value) }))
+  const subscription = await walrus.subscribe(topic, actor, { ...ONE_BY_ONE, checkpoint: { every: 1 } })
+  await topic.caughtUp('g')
+  inject(directory, { topic: '__cursors', call: 'write', action: 'ENOSPC' })
+  await topic.appendBatch([1, 2, 3])
+  await untilHit(directory)
+  inject(directory)
+  expect(await Promise.race([topic.caughtUp('g'), subscription.ended])).toBeUndefined()
+  expect([...seen]).toEqual(numbers(4))
+})
+
+test.for(['retryMs', 'timeoutMs', 'deadLetters'])("an actor's subscription refuses %s", (name) =>
+  withTestKit(async ({ walrus }) => {
+    const [topic, actor] = await Promise.all([fill(walrus, 'in', 1), walrus.spawn(KINDS.plain({ onRecords() {} }))])
+    await expect(walrus.subscribe(topic, actor, { group: 'g', [name]: 1 })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    })
+  }),
+)
