@@ -1,11 +1,11 @@
 import { availableParallelism } from 'node:os'
 import { chains, walrus } from './jobs.js'
 
-const worker = chains.work(new URL('./mine.js', import.meta.url), {
+chains.work(new URL('./mine.js', import.meta.url), {
   parallel: availableParallelism(),
   timeoutMs: 600_000, // ends a runaway job that is never cancelled
   resourceLimits: { maxOldGenerationSizeMb: 256 },
 })
 
 // The deadline must cover one block, not a whole chain.
-process.once('SIGTERM', () => worker.close({ deadlineMs: 25_000 }).finally(() => walrus.close()))
+process.once('SIGTERM', () => walrus.close({ drainMs: 25_000 }))

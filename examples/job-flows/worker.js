@@ -10,9 +10,6 @@ subscribe('walrus-log:job:attempt', (message) => {
 })
 
 const walrus = await Walrus.open(process.env.WALRUS_DATA_DIR ?? './data', { shared: true })
-const workers = await startFlow(walrus, steps)
-process.once('SIGTERM', async () => {
-  await Promise.allSettled(workers.map((worker) => worker.close({ deadlineMs: 25_000 })))
-  await walrus.close()
-})
+await startFlow(walrus, steps)
+process.once('SIGTERM', () => walrus.close({ drainMs: 25_000 }))
 console.log('ready')

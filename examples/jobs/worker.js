@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { reports, walrus } from './jobs.js'
 
-const worker = reports.work(
+reports.work(
   async ({ pages }, { id, signal, progress }) => {
     console.log(`started ${id}`)
     for (let page = 1; page <= pages; page++) {
@@ -13,4 +13,4 @@ const worker = reports.work(
   { parallel: 4, retryMs: [1000, 10_000], timeoutMs: 60_000 },
 )
 
-process.once('SIGTERM', () => worker.close({ deadlineMs: 25_000 }).finally(() => walrus.close()))
+process.once('SIGTERM', () => walrus.close({ drainMs: 25_000 }))

@@ -62,7 +62,7 @@ try {
   clearInterval(game)
 
   await producer.flush()
-  while ((await subscription.lag()) > 0) await new Promise((resolve) => setTimeout(resolve, 20))
+  await scores.caughtUp(subscription.group)
   await subscription.stop()
   for (const [index, { player, points, games }] of (await board.ask.top()).slice(0, 3).entries()) {
     console.log(`${index + 1}. ${player.padEnd(8)} ${points.toLocaleString('en').padStart(8)} points in ${games} games`)

@@ -113,6 +113,7 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   searchTopic: async ({ walrus, topic }, options) => (await searchTopic(walrus, topic, options)).end,
 
   'Topic.consumer': ({ topic }, options) => topic.consumer('brief', options).close(),
+  'Consumer.ready': ({ consumer }, options) => consumer.ready(options),
   'Consumer.lag': ({ consumer }, options) => consumer.lag(options),
   'Consumer.lagNow': ({ consumer }) => consumer.lagNow,
   'Consumer.peek': ({ consumer }, options) => values(consumer.peek({ ...options, limit: 2 })),
@@ -129,6 +130,10 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'Consumer.eachBatch': ({ batcher }) => batcher.eachBatch(() => {}),
 
   'Topic.createGroup': ({ topic }, options) => topic.createGroup('created', options),
+  'Topic.caughtUp': async ({ topic }, options) => {
+    await topic.consumer('current', { follow: false }).each(() => {})
+    await topic.caughtUp('current', options)
+  },
   'Topic.describeGroup': ({ topic }, options) => topic.describeGroup('idle', options),
   'Topic.groups': async ({ topic }, options) => (await topic.groups(options)).map(({ group, lag }) => [group, lag]),
   'Topic.stats': async ({ topic }, options) => {
@@ -157,6 +162,7 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'Topic.alter': ({ topic }, options) => topic.alter({ ...options, partitions: 2 }),
 
   'Walrus.queue': async ({ walrus, queue }, options) => (await walrus.queue(queue.topic.name, options)).topic.config,
+  'QueueWorker.ready': ({ runner }, options) => runner.ready(options),
   'QueueWorker.parallel': ({ runner }) => runner.parallel,
   'QueueWorker.close': ({ runner }, options) => runner.close(options),
   'JobQueue.work': ({ queue }) => queue.work((input) => input).close(),

@@ -6,8 +6,8 @@ import { type CloseOptions, closeOptions } from '../system/system-options.js'
 export type LogCloseOptions = CloseOptions & {
   /**
    * How long this thread's stages, sinks, workers and subscriptions may take to finish their running calls first, in milliseconds. The log works
-   * as usual meanwhile. Calls that are unfinished by then are aborted, and cost no attempt. The handlers' promises resolve, except that a
-   * consumer without `follow` rejects with `CLOSED`. It does not cover what actors have opened, and `deadlineMs` begins afterwards. Default: 0.
+   * as usual meanwhile. Calls that are unfinished by then are aborted, and cost no attempt. The handlers' promises resolve, unless a last commit
+   * fails; a consumer without `follow` rejects with `CLOSED`. It does not cover what actors have opened, and `deadlineMs` begins afterwards. Default: 0.
    */
   drainMs?: number | undefined
 }
@@ -15,7 +15,10 @@ export type LogCloseOptions = CloseOptions & {
 const logCloseOptions = z.later(() =>
   z.optionsOf<LogCloseOptions>()({
     ...closeOptions().shape,
-    drainMs: z._default(z.number().check(z.minimum(0)), 0),
+    drainMs: z._default(
+      z.known<number>((ms) => typeof ms === 'number' && ms >= 0, 'a non-negative number of milliseconds'),
+      0,
+    ),
   }),
 )
 

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
 import { entityOptionsOf } from '#actors/entities/entity-type.js'
@@ -69,6 +70,8 @@ function crashingType(seed = 1, idleMs = 60_000) {
         if (!running.link.isDead) await running.system.run()
         for (hasWork = false; log.step();) hasWork = true
       }
+      // A series keeps its events until the next turn.
+      await setImmediate()
       await sending.advance(STEP_MS)
       if (!running.link.isDead) await running.system.advance(STEP_MS)
       if (!running.link.isDead) continue

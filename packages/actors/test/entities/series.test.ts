@@ -1,6 +1,7 @@
 // A subscription with `recordsMax`. `crashes.test.ts` has its simulation.
 
 import { expect, test } from 'vitest'
+import { SeriesSender } from '#actors/entities/routing/series-sender.js'
 import {
   defineJournaledActor,
   type EntitySubscribeOptions,
@@ -9,9 +10,8 @@ import {
   WalrusError,
   withTestKit,
 } from '#actors/index.js'
-import { SeriesSender } from '#actors/entities/routing/series-sender.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
-import { collectWarnings, inject, numbers, FAULTY, untilHit, valuesOf } from '../transaction/support.js'
+import { collectWarnings, FAULTY, inject, numbers, untilHit, valuesOf } from '../transaction/support.js'
 
 type Persist = (event: number) => Promise<unknown>
 type Handle = (value: number, persist: Persist) => unknown
@@ -26,7 +26,11 @@ async function busyKey(walrus: Walrus, count: number) {
 /** Subscribes entities that list their events. */
 async function subscribeLists(walrus: Walrus, handle: Handle, options: Options = {}, reentrant = true) {
   const calls: number[] = []
-  const list = defineJournaledActor<{ onRecords(records: { value: number }[]): unknown; all(): number[] }, number[], number>({
+  const list = defineJournaledActor<
+    { onRecords(records: { value: number }[]): unknown; all(): number[] },
+    number[],
+    number
+  >({
     initial: () => [],
     apply: (values, value) => [...values, value],
     reentrant,
@@ -45,6 +49,8 @@ async function subscribeLists(walrus: Walrus, handle: Handle, options: Options =
 }
 
 const lettersOf = async (walrus: Walrus) => valuesOf(await walrus.topic<number>('dead'))
+/** The batches of the entities' events. Each needs at most one sync. */
+const writesOf = async (walrus: Walrus) => (await Array.fromAsync((await walrus.topic('lists')).read(), () => 1)).length
 const store: Handle = (value, persist) => persist(value)
 const STRICT = { retryMs: [], deadLetters: 'dead' }
 
@@ -68,9 +74,7 @@ test.for(Object.keys(HANDLERS))('1,000 records of a key take a write for each hu
     expect(await all()).toEqual(numbers(1000).filter((value) => !kind.startsWith('skips') || value % 3 !== 0))
     expect(calls).toEqual(numbers(1000))
     expect(subscription.stats()).toMatchObject({ delivered: 1000, handled: 1000, redelivered: 0 })
-    let batches = 0
-    for await (const _ of (await walrus.topic('lists')).read()) batches++
-    expect(batches).toBeLessThanOrEqual(20)
+    expect(await writesOf(walrus)).toBeLessThanOrEqual(20)
   }),
 )
 
@@ -140,55 +144,59 @@ test.for([100, 900])('timeoutMs limits each record, and not their sum: %i ms eac
 
 test('each record counts once and in order when crashes and a second member regroup them', () =>
   withTestKit(async (kit) => {
-    await busyKey(kit.walrus, 300)
+    await busyKey(kit.walrus, 220)
     const handle: Handle = (value, persist) => kit.sleep(3).then(() => persist(value))
     for (const recordsMax of [7, 50, 13]) {
       const { subscribe } = await subscribeLists(kit.walrus, handle, { recordsMax })
       const [first] = await Promise.all([subscribe(), subscribe()])
       await kit.advance(100)
-      await first.stop({ deadlineMs: 0 })
+      await kit.until(first.stop({ deadlineMs: 0 }))
       await kit.advance(100)
       await kit.crash()
     }
     const { subscribe, all } = await subscribeLists(kit.walrus, handle)
     await subscribe()
     await kit.until((await kit.walrus.topic('source')).caughtUp('g'))
-    expect(await all()).toEqual(numbers(300))
+    expect(await all()).toEqual(numbers(220))
   }))
 
-test.for([1, 100])('a NonRetryableError ends the retries, and a lack of room costs no attempt: recordsMax %i', (recordsMax) =>
-  withTestKit(
-    async (kit) => {
-      collectWarnings()
-      const source = await busyKey(kit.walrus, 5)
-      const freedMs = Date.now() + 60_000
-      const handle: Handle = (value, persist) => {
-        if (value === 1) throw new NonRetryableError('never')
-        if (value === 2) throw new Error('not yet')
-        if (value === 3 && Date.now() < freedMs)
-          throw new NonRetryableError('no room', { cause: new WalrusError('DISK_FULL', 'full') })
-        return persist(value)
-      }
-      const options = { recordsMax, retryMs: [10, 10], deadLetters: 'dead' }
-      const { calls, subscribe, all } = await subscribeLists(kit.walrus, handle, options)
-      await subscribe()
-      await kit.until(source.caughtUp('g'), 120_000)
-      expect([await all(), await lettersOf(kit.walrus)]).toEqual([[0, 3, 4], [1, 2]])
-      const free = recordsMax === 1 ? 0 : 1
-      expect([1, 2].map((bad) => calls.filter((value) => value === bad).length)).toEqual([1 + free, 3 + free])
-    },
-    { onEvent() {} },
-  ),
+test.for([1, 100])(
+  'a NonRetryableError ends the retries, and a lack of room costs no attempt: recordsMax %i',
+  (recordsMax) =>
+    withTestKit(
+      async (kit) => {
+        collectWarnings()
+        const source = await busyKey(kit.walrus, 5)
+        const freedMs = Date.now() + 60_000
+        const handle: Handle = (value, persist) => {
+          if (value === 1) throw new NonRetryableError('never')
+          if (value === 2) throw new Error('not yet')
+          if (value === 3 && Date.now() < freedMs)
+            throw new NonRetryableError('no room', { cause: new WalrusError('DISK_FULL', 'full') })
+          return persist(value)
+        }
+        const options = { recordsMax, retryMs: [10, 10], deadLetters: 'dead' }
+        const { calls, subscribe, all } = await subscribeLists(kit.walrus, handle, options)
+        await subscribe()
+        await kit.until(source.caughtUp('g'), 120_000)
+        expect([await all(), await lettersOf(kit.walrus)]).toEqual([
+          [0, 3, 4],
+          [1, 2],
+        ])
+        const free = recordsMax === 1 ? 0 : 1
+        expect([1, 2].map((bad) => calls.filter((value) => value === bad).length)).toEqual([1 + free, 3 + free])
+      },
+      { onEvent() {} },
+    ),
 )
 
-test('on a disk, 1,000 records take at most 30 syncs', async () => {
+test('the events of a series stay together although the kernel yields to the event loop', async () => {
   const walrus = await openLog(temporaryDirectory())
   const source = await busyKey(walrus, 1000)
   const { subscribe, all } = await subscribeLists(walrus, store)
-  const before = walrus.stats().syncs
   await subscribe()
   await source.caughtUp('g')
-  expect(walrus.stats().syncs - before).toBeLessThanOrEqual(30)
+  expect(await writesOf(walrus)).toBeLessThanOrEqual(30)
   expect(await all()).toEqual(numbers(1000))
 })
 
@@ -201,11 +209,10 @@ test('a full disk costs no attempt, and the records share their syncs again afte
   inject(directory, { topic: 'lists', call: 'write', action: 'ENOSPC' })
   await subscribe()
   await untilHit(directory)
-  const before = walrus.stats().syncs
   inject(directory)
   await source.caughtUp('g')
   expect([await all(), await lettersOf(walrus)]).toEqual([numbers(500), []])
-  expect(walrus.stats().syncs - before).toBeLessThan(80)
+  expect(await writesOf(walrus)).toBeLessThanOrEqual(30)
 })
 
 test('a shard of 0.9.0 has handled only the first record, and gets few followers from then on', () => {

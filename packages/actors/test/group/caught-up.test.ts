@@ -1,7 +1,16 @@
 import { expect, test } from 'vitest'
 import { defineActor, partitionOfKey, type TestKit, withTestKit } from '#actors/index.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
-import { codeOf, collectWarnings, FAULTY, fill, inject, numbers, sortedValuesOf, untilHit } from '../transaction/support.js'
+import {
+  codeOf,
+  collectWarnings,
+  FAULTY,
+  fill,
+  inject,
+  numbers,
+  sortedValuesOf,
+  untilHit,
+} from '../transaction/support.js'
 
 /** Returns a function for the call's outcome after a virtual hour. */
 function watch(kit: TestKit, call: Promise<unknown>): () => Promise<string> {
@@ -18,9 +27,13 @@ test('it takes the ends at the call, before the group exists, and ignores later 
     const outcome = watch(kit, topic.caughtUp('g'))
     await topic.append(-1)
     await topic.alter({ partitions: 3 })
-    await topic.append(-1, { partition: 2 })
+    await topic.producer({ partition: 2 }).append(-1)
     expect(await outcome()).toBe('pending')
-    const ended = codeOf(topic.consumer('g').each(({ value }) => (value < 0 ? new Promise(() => {}) : undefined)))
+    const ended = codeOf(
+      topic
+        .consumer('g')
+        .each(({ value }) => (value < 0 ? new Promise(() => {}) : undefined), { parallel: 8, order: 'none' }),
+    )
     expect(await outcome()).toBe('resolved')
     await kit.walrus.close()
     await ended
@@ -86,34 +99,39 @@ test('it ends with its topic, its signal, its actor or its log', () =>
     const calls = [deleted.caughtUp('g'), kept.caughtUp('g', { signal: stop.signal }), kept.caughtUp('g')].map(codeOf)
     await kit.settle()
     await walrus.deleteTopic('deleted')
-    expect(await calls[0]).toBe('UNKNOWN_TOPIC')
+    expect(await kit.until(calls[0])).toBe('UNKNOWN_TOPIC')
     stop.abort(Object.assign(new Error('stop'), { code: 'STOPPED' }))
-    expect(await calls[1]).toBe('STOPPED')
-    await walrus.stop(actor)
-    expect(await inActor).toBe('CLOSED')
+    expect(await kit.until(calls[1])).toBe('STOPPED')
+    await kit.until(walrus.stop(actor))
+    expect(await kit.until(inActor)).toBe('CLOSED')
     await expect(kept.caughtUp('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-    await walrus.close()
-    expect([await calls[2], await codeOf(kept.caughtUp('g'))]).toEqual(['CLOSED', 'CLOSED'])
+    await kit.until(walrus.close())
+    expect([await kit.until(calls[2]), await codeOf(kept.caughtUp('g'))]).toEqual(['CLOSED', 'CLOSED'])
   }))
 
-test.for([false, true])('it waits for committed output that a full disk holds up, and an open does not: shared %s', async (shared) => {
-  collectWarnings()
-  const directory = temporaryDirectory()
-  const walrus = await openLog(directory, { ...FAULTY, shared, onEvent() {} })
-  const input = await fill(walrus, 'in', 1)
-  const out = await walrus.topic<number>('out', { codec: 'json' })
-  void codeOf(input.consumer('g').transform(({ value }, tx) => tx.append(out, value)))
-  await input.caughtUp('g')
-  inject(directory, { topic: 'out', call: 'write', action: 'ENOSPC' })
-  await input.append(1)
-  const output = input.caughtUp('g').then(() => sortedValuesOf(out))
-  await untilHit(directory)
-  expect((await input.describeGroup('g')).lag).toBe(0)
-  await expect(input.caughtUp('g', { signal: AbortSignal.timeout(300) })).rejects.toMatchObject({ name: 'TimeoutError' })
-  await walrus.topic('out', { create: false })
-  inject(directory)
-  expect(await output).toEqual([0, 1])
-})
+test.for([false, true])(
+  'it waits for committed output that a full disk holds up, and an open does not: shared %s',
+  async (shared) => {
+    collectWarnings()
+    const directory = temporaryDirectory()
+    const walrus = await openLog(directory, { ...FAULTY, shared, onEvent() {} })
+    const input = await fill(walrus, 'in', 1)
+    const out = await walrus.topic<number>('out', { codec: 'json' })
+    void codeOf(input.consumer('g').transform(({ value }, tx) => tx.append(out, value)))
+    await input.caughtUp('g')
+    inject(directory, { topic: 'out', call: 'write', action: 'ENOSPC' })
+    await input.append(1)
+    const output = input.caughtUp('g').then(() => sortedValuesOf(out))
+    await untilHit(directory)
+    expect((await input.describeGroup('g')).lag).toBe(0)
+    await expect(input.caughtUp('g', { signal: AbortSignal.timeout(300) })).rejects.toMatchObject({
+      name: 'TimeoutError',
+    })
+    await walrus.topic('out', { create: false })
+    inject(directory)
+    expect(await output).toEqual([0, 1])
+  },
+)
 
 test("a read-only log follows the writer's group", async () => {
   const directory = temporaryDirectory()
@@ -122,7 +140,9 @@ test("a read-only log follows the writer's group", async () => {
   const watched = await (await openLog(directory, { readOnly: true })).topic('in')
   await topic.consumer('g', { follow: false }).each(() => {})
   await topic.append(1)
-  await expect(watched.caughtUp('g', { signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' })
+  await expect(watched.caughtUp('g', { signal: AbortSignal.timeout(200) })).rejects.toMatchObject({
+    name: 'TimeoutError',
+  })
   const caughtUp = watched.caughtUp('g')
   await topic.consumer('g', { follow: false }).each(() => {})
   await caughtUp
@@ -136,12 +156,16 @@ test('a coordinator of 0.9.0 suffices for a group without output, and is refused
     const { control } = input.parts.client
     const groupCursors = control.groupCursors.bind(control)
     control.groupCursors = async (...args) => (await groupCursors(...args)).map(({ applying: _, ...older }) => older)
-    expect([await codeOf(input.caughtUp('plain')), await codeOf(input.caughtUp('stage'))]).toEqual(['resolved', 'UNKNOWN_MESSAGE'])
+    expect([await codeOf(input.caughtUp('plain')), await codeOf(input.caughtUp('stage'))]).toEqual([
+      'resolved',
+      'UNKNOWN_MESSAGE',
+    ])
   }))
 
 test('partitionOfKey maps a string as append does', () =>
   withTestKit(async ({ walrus }) => {
     const topic = await fill(walrus, 'in', 0, 7)
-    for (const key of ['', 'ada', 'Zoë']) expect(partitionOfKey(key, 7)).toBe((await topic.append(1, { key })).partition)
+    for (const key of ['', 'ada', 'Zoë'])
+      expect(partitionOfKey(key, 7)).toBe((await topic.append(1, { key })).partition)
     for (const key of ['\ud800', null, 1]) expect(() => partitionOfKey(key as never, 7)).toThrow(/key/)
   }))

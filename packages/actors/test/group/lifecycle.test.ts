@@ -91,33 +91,46 @@ describe('close with drainMs', () => {
   const lagsOf = async ({ walrus }: TestKit, topic = 'in') =>
     Object.fromEntries((await (await walrus.topic(topic)).groups()).map(({ group, lag }) => [group, lag]))
 
-  test.for([5000, Number.POSITIVE_INFINITY])('finishes the running calls of every kind, and starts none: %d', (drainMs) =>
-    withTestKit(async (kit) => {
-      const { walrus } = kit
-      const topic = await walrus.topic<number>('in', { codec: 'json' })
-      await topic.appendBatch([0, 1], { key: 'a' })
-      const [out, queue] = await Promise.all([fill(walrus, 'out', 0), walrus.queue('q')])
-      await queue.addAll([{ input: 0, id: 'first' }, { input: 1, id: 'second' }])
-      const slow = () => kit.sleep(1000).then(() => out.append(1))
-      const entity = defineJournaledActor({ initial: 0, apply: (n: number) => n, commands: () => ({ onRecords: slow }) })
-      const subscriptions = await Promise.all([
-        walrus.subscribe(topic, await walrus.entities(entity, { topic: 'e' }), { group: 'entities' }),
-        walrus.subscribe(topic, await walrus.spawn(defineActor(() => ({ onRecords: slow }))), { group: 'actor', recordsMax: 1, inFlightMax: 1 }),
-      ])
-      const runs = [
-        topic.consumer('each').each(slow),
-        topic.consumer('stage').transform((_record, tx) => kit.sleep(1000).then(() => tx.append(out, 1))),
-        topic.consumer('finite', { follow: false }).each(slow),
-        queue.work(slow).closed,
-      ].map(codeOf)
-      await kit.advance(100)
-      expect(await drain(kit, drainMs)).toBe(900)
-      expect(await Promise.all(runs)).toEqual(['resolved', 'resolved', 'CLOSED', 'resolved'])
-      for (const { ended } of subscriptions) expect(await ended).toEqual({ reason: 'stopped' })
-      expect(await lagsOf(kit)).toEqual({ actor: 1, each: 1, entities: 1, finite: 1, stage: 1 })
-      expect(await valuesOf(await kit.walrus.topic('out'))).toHaveLength(6)
-      expect(await (await kit.walrus.queue('q')).counts()).toMatchObject({ done: 1, waiting: 1 })
-    }),
+  test.for([5000, Number.POSITIVE_INFINITY])(
+    'finishes the running calls of every kind, and starts none: %d',
+    (drainMs) =>
+      withTestKit(async (kit) => {
+        const { walrus } = kit
+        const topic = await walrus.topic<number>('in', { codec: 'json' })
+        await topic.appendBatch([0, 1], { key: 'a' })
+        const [out, queue] = await Promise.all([fill(walrus, 'out', 0), walrus.queue('q')])
+        await queue.addAll([
+          { input: 0, id: 'first' },
+          { input: 1, id: 'second' },
+        ])
+        const slow = () => kit.sleep(1000).then(() => out.append(1))
+        const entity = defineJournaledActor({
+          initial: 0,
+          apply: (n: number) => n,
+          commands: () => ({ onRecords: slow }),
+        })
+        const subscriptions = await Promise.all([
+          walrus.subscribe(topic, await walrus.entities(entity, { topic: 'e' }), { group: 'entities' }),
+          walrus.subscribe(topic, await walrus.spawn(defineActor(() => ({ onRecords: slow }))), {
+            group: 'actor',
+            recordsMax: 1,
+            inFlightMax: 1,
+          }),
+        ])
+        const runs = [
+          topic.consumer('each').each(slow),
+          topic.consumer('stage').transform((_record, tx) => kit.sleep(1000).then(() => tx.append(out, 1))),
+          topic.consumer('finite', { follow: false }).each(slow),
+          queue.work(slow).closed,
+        ].map(codeOf)
+        await kit.advance(100)
+        expect(await drain(kit, drainMs)).toBe(900)
+        expect(await Promise.all(runs)).toEqual(['resolved', 'resolved', 'CLOSED', 'resolved'])
+        for (const { ended } of subscriptions) expect(await ended).toEqual({ reason: 'stopped' })
+        expect(await lagsOf(kit)).toEqual({ actor: 1, each: 1, entities: 1, finite: 1, stage: 1 })
+        expect(await valuesOf(await kit.walrus.topic('out'))).toHaveLength(6)
+        expect(await (await kit.walrus.queue('q')).counts()).toMatchObject({ done: 1, waiting: 1 })
+      }),
   )
 
   test('aborts at its deadline, at no cost, and a stuck call does not use up the time of a sink', () =>
@@ -146,22 +159,26 @@ describe('close with drainMs', () => {
       expect(await (await kit.walrus.queue('q')).get(id)).toMatchObject({ state: 'waiting' })
     }))
 
-  test.for(['each', 'eachBatch', 'none'] as const)("a stage's last commit waits for the reader of its full buffer: %s", (reader) =>
-    withTestKit(async (kit) => {
-      collectWarnings()
-      const input = await fill(kit.walrus, 'in', 1)
-      const out = await kit.walrus.topic<number>('out', { codec: 'json', bufferBytes: 1 })
-      await out.createGroup('sink')
-      await out.appendBatch([-1, -2])
-      const options = reader === 'eachBatch' ? { recordsMax: 1 } : {}
-      const sink = reader === 'none' ? undefined : out.consumer('sink')[reader](() => kit.sleep(500), options)
-      const stage = codeOf(input.consumer('g').transform(({ value }, tx) => tx.append(out, value)))
-      await kit.advance(100)
-      const elapsedMs = await drain(kit, 20_000)
-      await sink
-      expect(elapsedMs).toBeLessThan(reader === 'none' ? 25_000 : 5000)
-      expect([await stage, await lagsOf(kit)]).toEqual(['resolved', { g: reader === 'none' ? 1 : 0 }])
-    }),
+  test.for(['each', 'eachBatch', 'none'] as const)(
+    "a stage's last commit waits for the reader of its full buffer: %s",
+    (reader) =>
+      withTestKit(async (kit) => {
+        collectWarnings()
+        const input = await fill(kit.walrus, 'in', 1)
+        const out = await kit.walrus.topic<number>('out', { codec: 'json', bufferBytes: 1 })
+        await out.createGroup('sink')
+        await out.appendBatch([-1, -2])
+        const options = reader === 'eachBatch' ? { recordsMax: 1 } : {}
+        const sink = reader === 'none' ? undefined : out.consumer('sink')[reader](() => kit.sleep(500), options)
+        const stage = codeOf(input.consumer('g').transform(({ value }, tx) => tx.append(out, value)))
+        await kit.advance(100)
+        const elapsedMs = await drain(kit, 20_000)
+        await sink
+        expect(elapsedMs).toBeLessThan(reader === 'none' ? 25_000 : 5000)
+        expect([await stage, await lagsOf(kit)]).toEqual(
+          reader === 'none' ? ['TOPIC_FULL', { g: 1 }] : ['resolved', { g: 0 }],
+        )
+      }),
   )
 
   test('a second close ends the drain at its own deadline, and a handler that has started meanwhile resolves too', () =>
@@ -180,7 +197,10 @@ describe('close with drainMs', () => {
 
   test.for([-1, '5', Number.NaN])('%j is refused, and the log is closed', (drainMs) =>
     withTestKit(async ({ walrus }) => {
-      await expect(walrus.close({ drainMs } as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'drainMs' })
+      await expect(walrus.close({ drainMs } as never)).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        field: 'drainMs',
+      })
       expect(await codeOf(walrus.topics())).toBe('CLOSED')
     }),
   )

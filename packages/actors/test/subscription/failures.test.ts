@@ -10,28 +10,39 @@ interface Sink {
 const KINDS = {
   plain: (sink: Sink) => defineActor<Sink>(() => sink),
   journaled: (sink: Sink) =>
-    defineJournaledActor<Sink, number, number>({ topic: 'journal', initial: 0, apply: (sum) => sum, commands: () => sink }),
+    defineJournaledActor<Sink, number, number>({
+      journal: () => ({ topic: 'journal' }),
+      initial: 0,
+      apply: (sum) => sum,
+      commands: () => sink,
+    }),
 }
 const ONE_BY_ONE = { group: 'g', recordsMax: 1, inFlightMax: 1 }
 const QUIET = { onEvent() {} }
 
-test.for(['plain', 'journaled'] as const)("a %s actor's NonRetryableError ends the subscription at that record", (kind) =>
-  withTestKit(async (kit) => {
-    const warnings = collectWarnings()
-    const topic = await fill(kit.walrus, 'in', 4)
-    const calls: number[] = []
-    const onRecords: Sink['onRecords'] = ([{ value }]) => {
-      calls.push(value)
-      if (value === 2) throw new NonRetryableError('never')
-    }
-    const subscription = await kit.walrus.subscribe(topic, await kit.walrus.spawn(KINDS[kind]({ onRecords })), ONE_BY_ONE)
-    expect(await kit.until(subscription.ended)).toMatchObject({
-      reason: 'failed',
-      error: { code: 'ACTOR_FAILED', cause: { message: 'never' } },
-    })
-    expect([calls, (await topic.describeGroup('g')).lag]).toEqual([[0, 1, 2], 2])
-    expect(warnings).toEqual([expect.stringContaining('delivers no more records')])
-  }, QUIET),
+test.for(['plain', 'journaled'] as const)(
+  "a %s actor's NonRetryableError ends the subscription at that record",
+  (kind) =>
+    withTestKit(async (kit) => {
+      const warnings = collectWarnings()
+      const topic = await fill(kit.walrus, 'in', 4)
+      const calls: number[] = []
+      const onRecords: Sink['onRecords'] = ([{ value }]) => {
+        calls.push(value)
+        if (value === 2) throw new NonRetryableError('never')
+      }
+      const subscription = await kit.walrus.subscribe(
+        topic,
+        await kit.walrus.spawn(KINDS[kind]({ onRecords })),
+        ONE_BY_ONE,
+      )
+      expect(await kit.until(subscription.ended)).toMatchObject({
+        reason: 'failed',
+        error: { code: 'ACTOR_FAILED', cause: { message: 'never' } },
+      })
+      expect([calls, (await topic.describeGroup('g')).lag]).toEqual([[0, 1, 2], 2])
+      expect(warnings).toEqual([expect.stringContaining('delivers no more records')])
+    }, QUIET),
 )
 
 test('a handler that finds no room is repeated, even if it calls that final', () =>
@@ -41,7 +52,11 @@ test('a handler that finds no room is repeated, even if it calls that final', ()
     const onRecords = (): void => {
       if (Date.now() < freedMs) throw new NonRetryableError('no', { cause: new WalrusError('DISK_FULL', 'full') })
     }
-    const subscription = await kit.walrus.subscribe(topic, await kit.walrus.spawn(KINDS.plain({ onRecords })), ONE_BY_ONE)
+    const subscription = await kit.walrus.subscribe(
+      topic,
+      await kit.walrus.spawn(KINDS.plain({ onRecords }), { supervision: { onFailure: 'resume' } }),
+      ONE_BY_ONE,
+    )
     expect(await kit.until(Promise.race([topic.caughtUp('g'), subscription.ended]), 3_700_000)).toBeUndefined()
   }, QUIET))
 

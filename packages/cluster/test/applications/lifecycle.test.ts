@@ -31,7 +31,7 @@ test.for([1, 2])('another process can await a pipeline, which then drains: seed 
       await Promise.all([stage.ready(), sink.ready(), worker.ready()])
       return runs
     })
-    for (const round of numbers(8)) {
+    for (const round of numbers(0, 8)) {
       await done(there, async (walrus) => {
         const [input, out] = await Promise.all([open(walrus, 'in'), open(walrus, 'out')])
         await input.append(round)
@@ -45,7 +45,11 @@ test.for([1, 2])('another process can await a pipeline, which then drains: seed 
   }),
 )
 
-const list = defineJournaledActor<{ onRecords(records: SubscribedRecord<number>[]): void; all(): number[] }, number[], number>({
+const list = defineJournaledActor<
+  { onRecords(records: SubscribedRecord<number>[]): void; all(): number[] },
+  number[],
+  number
+>({
   initial: () => [],
   apply: (values, value) => [...values, value],
   commands: (_context, { state, persist }) => ({
@@ -64,12 +68,12 @@ test("a key's records reach an entity in another process in series, and its NonR
     await done(there, (walrus) => walrus.entities(list, options))
     const seen = await done(here, async (walrus) => {
       const [source, lists] = await Promise.all([open(walrus, 'in'), walrus.entities(list, { ...options, threads: 0 })])
-      await source.appendBatch(numbers(200), { key: 'a' })
+      await source.appendBatch(numbers(0, 200), { key: 'a' })
       await walrus.subscribe(source, lists, { group: 'g', recordsMax: 50, deadLetters: 'dead' })
       await source.caughtUp('g')
       const answers = (await (await walrus.topic('lists.answers')).stats()).partitions[0].next
       return { all: await lists.get('a').ask.all(), dead: await valuesOf(await walrus.topic('dead')), answers }
     })
-    expect(seen).toMatchObject({ all: numbers(200).filter((value) => value !== 70), dead: [70] })
+    expect(seen).toMatchObject({ all: numbers(0, 200).filter((value) => value !== 70), dead: [70] })
     expect(seen.answers).toBeLessThan(20)
   }))

@@ -96,7 +96,10 @@ export class GroupApi implements Part {
       take: options.hold.gated((partition: string, request: GetRequest) => this.#take(partition, request)),
       leave: (id: number, caller = NODE_CALLER) =>
         this.#with(async ({ coordinator }) => coordinator.leaveAs(id, caller)).then(() => null),
-      groups: (topic: string | null) => this.#with(async ({ coordinator, transactions }) => transactions.withApplying(await coordinator.groups(topic ?? undefined))),
+      groups: (topic: string | null) =>
+        this.#with(async ({ coordinator, transactions }) =>
+          transactions.withApplying(await coordinator.groups(topic ?? undefined)),
+        ),
       changeGroup: (change: GroupChange) => this.#change(change),
       askMembers: (request: GroupQuestion) => this.#ask(request),
       answerQuestion: (answer: MemberAnswer, caller = NODE_CALLER) =>

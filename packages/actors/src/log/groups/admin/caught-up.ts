@@ -8,7 +8,6 @@ import {
   checkName,
   type GroupCursors,
   isDenial,
-  isGroupId,
   shown,
   unhandledSpans,
   unlessAborted,
@@ -40,8 +39,6 @@ export async function untilCaughtUp(
   const given = signalOf(options)
   const { client, access } = topic
   client.requireAccepting()
-  // Also accept the names of Kafka groups, which need not follow our naming rules.
-  if (!isGroupId(group)) checkName('group', group)
   access.scope?.requireOpen()
   const ended = new AbortController()
   const signal = given === undefined ? ended.signal : AbortSignal.any([given, ended.signal])
@@ -90,7 +87,11 @@ class GroupProgress {
   async isCaughtUp(): Promise<boolean> {
     this.#ends ??= await this.#fetchEnds()
     const known = (await readGroups(this.#topic)).find(({ group }) => group === this.#group)
-    if (known === undefined) return false
+    if (known === undefined) {
+      // Only an existing group of Kafka's clients may have a name that breaks our rules.
+      checkName('group', this.#group)
+      return false
+    }
     if (this.#awaited === undefined)
       for (const [partition, end] of this.#ends.entries()) if (await this.#isBehind(known, partition, end)) return false
     const applying = this.#applyingOf(known)
