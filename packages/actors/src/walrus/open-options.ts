@@ -1,10 +1,10 @@
-import { checkOptions, usableCores } from '@walrus-log/core'
+import { checkOptions, TIMER_MS_MAX, usableCores } from '@walrus-log/core'
 import type { LogEvent } from '../log/common/events.js'
 import { type LogOptions, logOptions } from '../log/host/log-options.js'
 import { inNoContext } from '../runtime/async-context.js'
 import * as z from '../runtime/schema.js'
 import type { ActorSystemEvent } from '../system/events.js'
-import { type LogActorsOptions, logActorsOptions } from '../system/system-options.js'
+import { type CloseOptions, closeOptions, type LogActorsOptions, logActorsOptions } from '../system/system-options.js'
 
 /** An event passed to `onEvent`. */
 export type WalrusEvent = LogEvent | ActorSystemEvent
@@ -60,4 +60,30 @@ export function checkOpenOptions(options: OpenOptions): FilledOpenOptions {
   const provide = store.credentials
   const credentials: typeof provide = (...args) => inNoContext(() => provide(...args))
   return { ...filled, store: { ...store, credentials } }
+}
+
+/** Options of `walrus.close`. */
+export type LogCloseOptions = CloseOptions & {
+  /**
+   * How long this thread's stages, sinks, workers and subscriptions may take to finish their running calls first, in milliseconds. The log works
+   * as usual meanwhile. Calls that are unfinished by then are aborted, and cost no attempt. The handlers' promises resolve, unless a last commit
+   * fails; a consumer without `follow` rejects with `CLOSED`. It does not cover what actors have opened, and `deadlineMs` begins afterwards. Default: 0.
+   */
+  drainMs?: number | undefined
+}
+
+const logCloseOptions = z.later(() =>
+  z.optionsOf<LogCloseOptions>()({
+    ...closeOptions().shape,
+    drainMs: z._default(
+      z.known<number>((ms) => typeof ms === 'number' && ms >= 0, 'a non-negative number of milliseconds'),
+      0,
+    ),
+  }),
+)
+
+/** Caps `drainMs` at the longest timer delay (about 25 days). Throws `INVALID_ARGUMENT`. */
+export function checkCloseOptions(options: LogCloseOptions): z.Filled<typeof logCloseOptions> {
+  const filled = checkOptions(logCloseOptions(), options)
+  return { ...filled, drainMs: Math.min(filled.drainMs, TIMER_MS_MAX) }
 }

@@ -15,7 +15,7 @@ import { collectWarnings, FAULTY, inject, numbers, untilHit, valuesOf } from '..
 
 type Persist = (event: number) => Promise<unknown>
 type Handle = (value: number, persist: Persist) => unknown
-type Options = Omit<EntitySubscribeOptions, 'group'>
+type Options = Partial<Pick<EntitySubscribeOptions, 'recordsMax' | 'retryMs' | 'deadLetters' | 'timeoutMs'>>
 
 async function busyKey(walrus: Walrus, count: number) {
   const source = await walrus.topic<number>('source', { codec: 'json' })

@@ -92,13 +92,9 @@ test('a record with no key or no attempts left becomes a dead letter, or ends th
   await expect.poll(() => subscription.lag()).toBe(0)
   expect(await picky.get('a').ask.seen()).toEqual([2])
   expect((await readAll(await walrus.topic(deadLetters))).map(({ value }) => value).sort()).toEqual([1, 13])
-  await expectRefusal(
-    walrus.subscribe(payments, picky, { group: 'picky', recordsMax: 1 } as never),
-    'INVALID_ARGUMENT',
-    {
-      field: 'recordsMax',
-    },
-  )
+  await expectRefusal(walrus.subscribe(payments, picky, { group: 'picky', recordsMax: 0 }), 'INVALID_ARGUMENT', {
+    field: 'recordsMax',
+  })
 })
 
 test('closing the log ends a subscription without creating dead letters', async () => {

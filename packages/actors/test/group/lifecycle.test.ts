@@ -104,7 +104,7 @@ describe('close with drainMs', () => {
           { input: 1, id: 'second' },
         ])
         const slow = () => kit.sleep(1000).then(() => out.append(1))
-        const entity = defineJournaledActor({
+        const entity = defineJournaledActor<{ onRecords(): unknown }, number, number>({
           initial: 0,
           apply: (n: number) => n,
           commands: () => ({ onRecords: slow }),
