@@ -205,3 +205,25 @@ describe('close with drainMs', () => {
     }),
   )
 })
+
+test.for(['thread', 'process'] as const)(
+  'on a shared log, a module in a %s becomes ready, and its stuck calls end with the drain at no cost',
+  async (isolation) => {
+    const directory = temporaryDirectory()
+    const walrus = await openLog(directory, { shared: true })
+    const [topic, queue] = await Promise.all([fill(walrus, 'in', 1), walrus.queue('q')])
+    const { id } = await queue.add(0)
+    const stuck = moduleOf(
+      "export default (_, { signal }) => new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))",
+    )
+    const [stage, worker] = [topic.consumer('g'), queue.work(stuck, { isolation, retryMs: [] })]
+    const run = stage.each(stuck, { isolation, deadLetters: 'dead' })
+    await Promise.all([stage.ready(), worker.ready()])
+    await expect.poll(async () => [stage.stats().running, (await queue.get(id))?.state]).toEqual([1, 'running'])
+    await Promise.all([walrus.close({ drainMs: 100 }), run, worker.closed])
+    const next = await openLog(directory)
+    expect((await (await next.topic('in')).describeGroup('g')).lag).toBe(1)
+    expect(await valuesOf(await next.topic('dead'))).toEqual([])
+    expect(await (await next.queue('q')).get(id)).toMatchObject({ state: 'waiting' })
+  },
+)
