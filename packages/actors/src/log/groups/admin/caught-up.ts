@@ -15,13 +15,10 @@ import {
 } from '@walrus-log/core'
 import { simulation } from '../../../runtime/simulation.js'
 import { clearTimeout, setTimeout } from '../../../runtime/timers.js'
-import { currentPartitions } from '../../client/added-partitions.js'
-import { endsAtCall } from '../../client/ends-at-call.js'
 import { isOutage } from '../../client/outages.js'
-import { type CallOptions, signalOf } from '../../common/call-options.js'
 import { closedError } from '../../common/errors.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
-import { highWatermark, highWatermarks } from '../../read/reader.js'
+import { highWatermark } from '../../read/reader.js'
 import type { GroupClient, OpenConsumer } from '../group-client.js'
 import { type AdministeredTopic, firstRecordFrom, readGroups } from './group-admin.js'
 
@@ -29,14 +26,14 @@ import { type AdministeredTopic, firstRecordFrom, readGroups } from './group-adm
 const POLL_MS_MIN = 2
 const POLL_MS_MAX = 250
 
-/** See `Topic.caughtUp`. */
+/** See `Topic.caughtUp`. `fetchEnds` is from `endsNow`, which was called before this module was loaded. */
 export async function untilCaughtUp(
   topic: AdministeredTopic,
   groups: GroupClient,
   group: string,
-  options?: CallOptions,
+  fetchEnds: () => Promise<number[]>,
+  given: AbortSignal | undefined,
 ): Promise<void> {
-  const given = signalOf(options)
   const { client, access } = topic
   client.requireAccepting()
   access.scope?.requireOpen()
@@ -45,7 +42,7 @@ export async function untilCaughtUp(
   const waiter: OpenConsumer = { notice() {}, end: async () => ended.abort(closedError()) }
   groups.consumers.add(waiter)
   const disown = access.scope?.own(() => ended.abort(access.scope!.reason))
-  const progress = new GroupProgress(topic, group, signal)
+  const progress = new GroupProgress(topic, group, fetchEnds, signal)
   let timer: NodeJS.Timeout | undefined
   try {
     for (let polls = 0; ; polls++) {
@@ -67,7 +64,7 @@ export async function untilCaughtUp(
   }
 }
 
-/** Compares a group with the ends that its topic had when this was created. */
+/** Compares a group with the ends that its topic had at the call. */
 class GroupProgress {
   readonly #topic: AdministeredTopic
   readonly #group: string
@@ -77,11 +74,11 @@ class GroupProgress {
   /** The transactions that were being applied when the cursors had passed the ends. */
   #awaited: string[] | undefined
 
-  constructor(topic: AdministeredTopic, group: string, signal: AbortSignal) {
+  constructor(topic: AdministeredTopic, group: string, fetchEnds: () => Promise<number[]>, signal: AbortSignal) {
     this.#topic = topic
     this.#group = group
     this.#signal = signal
-    this.#fetchEnds = endsNow(topic)
+    this.#fetchEnds = fetchEnds
   }
 
   async isCaughtUp(): Promise<boolean> {
@@ -129,19 +126,5 @@ class GroupProgress {
       'UNKNOWN_MESSAGE',
       `group ${shown(group)} has handled the records of ${topic}, but an older release coordinates it, and cannot tell whether its output can be read yet; upgrade every process or node of the log first`,
     )
-  }
-}
-
-/** Returns a function for the partitions' present ends. It may be called again after a failure. */
-function endsNow({ client, place }: AdministeredTopic): () => Promise<number[]> {
-  if (client.isForwarded) {
-    const fetch = endsAtCall(client, place, undefined, false)
-    return async () => (await fetch()).nexts
-  }
-  const known = highWatermarks(client, place.partitions)
-  if (!client.isReadOnly) return async () => known
-  return async () => {
-    await client.control.refresh(place.config.name)
-    return highWatermarks(client, currentPartitions(client.memory, place))
   }
 }
