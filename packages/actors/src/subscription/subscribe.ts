@@ -1,6 +1,9 @@
-import { invalidOption } from '@walrus-log/core'
+import { invalidOption, shown } from '@walrus-log/core'
 import type { ControlCalls } from '../log/client/calls.js'
 import { unknownTopicError } from '../log/common/errors.js'
+import { drainTurnOf } from '../log/groups/drain.js'
+import type { GroupClient, OpenConsumer } from '../log/groups/group-client.js'
+import { RoomPacer } from '../log/handlers/room-pacer.js'
 import type { Topic } from '../log/topic.js'
 import type { ContextParts } from '../system/kernel/context-types.js'
 import { type ActorRef, isActorRef, type MessageName } from '../system/kernel/ref.js'
@@ -32,10 +35,28 @@ export async function subscribe<Value, P extends object>(
   return new ActorSubscription<Value>({
     topic: opened.name,
     consumer: opened.consumer(group, { checkpoint, from, name: filled.name }),
+    room: new RoomPacer(opened.parts.client, `the subscription of group ${shown(group)} to ${opened.name}`, 'WALRUS_CONSUMER_FULL'),
     ref,
     watch: (signal) => walrus.watch(ref, { signal }),
     options: filled,
   })
+}
+
+/** Makes `walrus.close({ drainMs })` stop the subscription. Otherwise it ends with its consumer, as `'closed'`. */
+export function drainWithLog(subscription: Subscription, { parts }: Topic<unknown>, { consumers }: GroupClient): void {
+  let isDraining = false
+  const drained: OpenConsumer = {
+    notice() {},
+    end: async () => {},
+    drainTurn: drainTurnOf(parts.place.config),
+    drain() {
+      isDraining = true
+      return subscription.stop({ deadlineMs: Number.POSITIVE_INFINITY })
+    },
+    abortHandler: () => (isDraining ? subscription.stop({ deadlineMs: 0 }).then(() => {}) : undefined),
+  }
+  consumers.add(drained)
+  void subscription.ended.then(() => consumers.delete(drained))
 }
 
 /** Opens a topic without creating it. */

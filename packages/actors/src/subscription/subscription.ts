@@ -1,12 +1,16 @@
-import { backoffMs, WalrusError, whenAborted } from '@walrus-log/core'
+import { backoffMs, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
 import type { CallOptions } from '../log/common/call-options.js'
 import { awaitEnd } from '../log/common/call-options.js'
+import { isLackOfRoom } from '../log/common/disk-room.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
+import { type Attempt, publishAttempt, recordAttempts } from '../log/handlers/attempts.js'
+import { isNonRetryableAnswer } from '../log/handlers/non-retryable-error.js'
+import type { RoomPacer } from '../log/handlers/room-pacer.js'
 import type { LogRecord } from '../log/read/batch.js'
 import { withinDeadline } from '../runtime/deadline.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
-import { clearTimeout, setTimeout } from '../runtime/timers.js'
+import { clearTimeout, performance, setTimeout } from '../runtime/timers.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
 import { traceProcessing } from '../runtime/tracing/records.js'
 import type { End } from '../system/kernel/definition.js'
@@ -44,6 +48,7 @@ export interface SubscriptionEnd {
 export interface SubscriptionParts<Value> {
   topic: string
   consumer: Consumer<Value>
+  room: RoomPacer
   ref: ActorRef<object>
   /** Resolves when the actor ends. */
   watch(signal: AbortSignal): Promise<End>
@@ -98,6 +103,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   readonly ended: Promise<SubscriptionEnd>
   readonly #consumer: Consumer<Value>
   readonly #topic: string
+  readonly #pacer: RoomPacer
   readonly #ref: ActorRef<object>
   readonly #ask: AskMethod
   readonly #options: FilledSubscribeOptions
@@ -112,13 +118,18 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   #changes = 0
   #wake: () => void = () => {}
   #retries = 0
+  /** The pause before the failed messages are resent. The first failure chooses it. */
+  #pauseMs: number | undefined
+  /** The failed attempts of the messages in hand. */
+  readonly #failures = new WeakMap<object, number>()
   /** Whether the deadline passed to `stop` has expired. */
   #isCutOff = false
   readonly #removeAbortListener: (() => void) | undefined
 
-  constructor({ topic, consumer, ref, watch, options }: SubscriptionParts<Value>) {
+  constructor({ topic, consumer, room, ref, watch, options }: SubscriptionParts<Value>) {
     this.#topic = topic
     this.#consumer = consumer
+    this.#pacer = room
     this.#ref = ref
     this.#options = options
     const ask = ref.ask.with({ timeoutMs: Number.POSITIVE_INFINITY }) as unknown as Record<string, AskMethod>
@@ -236,7 +247,9 @@ export class ActorSubscription<Value> implements Subscription<Value> {
       const message = messages[index]
       let isRefused = false
       this.#stats.delivered += message.length
+      const startedMs = recordAttempts.hasSubscribers ? performance.now() : undefined
       const onHandled = (): void => {
+        this.#publish(message, startedMs, this.#window === window ? 'done' : 'released')
         // The subscription has ended, and has put the records back.
         if (this.#window !== window) return
         const before = window.handled
@@ -249,13 +262,31 @@ export class ActorSubscription<Value> implements Subscription<Value> {
         if (isHandled(error)) return onHandled()
         isRefused = true
         window.failed()
-        if (!isWorthRetrying(error)) this.#finish(endOf(error))
+        this.#failed(message, startedMs, error)
         this.#changed()
       })
       // A message that is refused immediately must not be overtaken, so wait for the microtasks that report a refusal.
       for (let turn = isTracing() ? TRACED_REFUSAL_TURNS : 1; turn > 0; turn--) await undefined
       if (isRefused) return
     }
+  }
+
+  /** A message that the actor has refused, or has left when it ended, is no attempt. */
+  #failed(message: readonly SubscribedRecord[], startedMs: number | undefined, error: Error): void {
+    const isRetried = isWorthRetrying(error)
+    const awaitsRoom = isRetried && isLackOfRoom(error)
+    if (isRetried) this.#pauseMs ??= awaitsRoom ? this.#pacer.delayMs(error) : backoffMs(this.#retries++, PAUSE_MS, PAUSE_MS_MAX)
+    else this.#finish(endOf(error))
+    if (systemErrorCode(error) !== 'ACTOR_FAILED') return
+    this.#publish(message, startedMs, awaitsRoom ? 'postponed' : isRetried ? 'retried' : 'failed', error)
+    if (!awaitsRoom) this.#failures.set(message, (this.#failures.get(message) ?? 0) + 1)
+  }
+
+  #publish(message: readonly SubscribedRecord[], startedMs: number | undefined, outcome: Attempt['outcome'], error?: Error): void {
+    if (startedMs === undefined) return
+    const [attempt, durationMs] = [(this.#failures.get(message) ?? 0) + 1, performance.now() - startedMs]
+    const common = { topic: this.#topic, group: this.group, attempt, outcome, durationMs, error, delayMs: this.#pauseMs }
+    for (const { partition, offset } of message) publishAttempt(recordAttempts, { ...common, partition, offset })
   }
 
   #send(message: readonly SubscribedRecord<Value>[]): Promise<unknown> {
@@ -296,9 +327,10 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     })
   }
 
-  /** Waits for a backoff that grows until a message is answered. Returns early if the subscription ends. */
+  /** Waits for room, or for a backoff that grows until a message is answered. Returns early if the subscription ends. */
   async #pause(): Promise<void> {
-    const pauseMs = backoffMs(this.#retries++, PAUSE_MS, PAUSE_MS_MAX)
+    const pauseMs = this.#pauseMs
+    this.#pauseMs = undefined
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, pauseMs)
       this.#wake = () => {
@@ -328,7 +360,8 @@ function isHandled(error: unknown): boolean {
 /** Whether the actor may still handle the message, for example after a restart. If the actor has ended, the watch reports that. */
 function isWorthRetrying(error: unknown): boolean {
   const { code } = error as Partial<WalrusError>
-  return code === 'ACTOR_FAILED' || code === 'ACTOR_STOPPED' || code === 'MAILBOX_FULL'
+  if (code === 'ACTOR_FAILED') return !isNonRetryableAnswer(error)
+  return code === 'ACTOR_STOPPED' || code === 'MAILBOX_FULL'
 }
 
 export function endOf(error: Error): SubscriptionEnd {

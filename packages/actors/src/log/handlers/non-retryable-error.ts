@@ -1,4 +1,4 @@
-import { CAUSES_MAX, suppressedBy } from '@walrus-log/core'
+import { CAUSES_MAX, isWalrusError, suppressedBy } from '@walrus-log/core'
 
 /** An own field, because an error from another thread has lost its class and its symbols. It also identifies one from another copy of the package. */
 const NON_RETRYABLE = 'walrusNonRetryable'
@@ -41,4 +41,9 @@ export function isNonRetryable(error: unknown, depth = 0): boolean {
     // A handler can throw anything.
     return false
   }
+}
+
+/** Whether the handler of a subscribed actor or entity has thrown one, which arrives as the cause of `ACTOR_FAILED`. */
+export function isNonRetryableAnswer(error: unknown): boolean {
+  return isWalrusError(error) && error.code === 'ACTOR_FAILED' && isNonRetryable(error.cause)
 }

@@ -12,9 +12,9 @@ import { isLackOfRoom } from '../../common/disk-room.js'
 import { closedError } from '../../common/errors.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../../handlers/attempts.js'
 import { errorText } from '../../handlers/error-text.js'
-import { isNonRetryable } from '../../handlers/non-retryable-error.js'
+import { isNonRetryableAnswer } from '../../handlers/non-retryable-error.js'
 import type { RoomPacer } from '../../handlers/room-pacer.js'
-import { type Circumstances, excuseOf, hasCode, Outage, type Verdict, verdictOf } from '../../handlers/verdict.js'
+import { type Circumstances, excuseOf, Outage, type Verdict, verdictOf } from '../../handlers/verdict.js'
 import type { LogRecord } from '../../read/batch.js'
 import { DeadLetters, letterHeaders } from '../dead-letters.js'
 import { HandlerCall } from './call-signals.js'
@@ -113,8 +113,7 @@ export class Outcomes {
     const { attempt } = call
     const pauseMs = delivery.of.isGone ? () => 0 : options.pauseMs
     const name = (): string => nameOfRecord(parts, delivery.of.partition, delivery.offset)
-    // An entity's own error arrives as a cause.
-    const isRefused = options.isSubscription && hasCode(error, 'ACTOR_FAILED') && isNonRetryable((error as Error).cause)
+    const isRefused = options.isSubscription && isNonRetryableAnswer(error)
     const verdict = isLast || (isRefused && !circumstances.isShutdown) ? GIVE_UP : verdictOf(error, circumstances, { attempt, pauseMs, name })
     if (verdict.kind === 'release') {
       this.#onShutdown(error)
