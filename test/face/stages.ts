@@ -27,6 +27,24 @@ export function stageTests(host: Host): void {
     expect([await valuesOf(dead), (await input.describeGroup('threaded')).lag]).toEqual([[7], 0])
   })
 
+  test('a stage in a child process stores its output once, and survives a record that ends its process', async () => {
+    collectWarnings()
+    const names = ['isolated', 'isolated.out', 'isolated.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['isolated'] })
+    const [input, out, dead] = await Promise.all(names.map((name) => walrus.topic<number>(name, { codec: 'json' })))
+    await appendNumbers(input, 0, 50)
+    const url = program({
+      'stage.js': `
+        let out
+        export async function onStart({ walrus, args }) { out = await walrus.topic(args) }
+        export default async ({ value }, tx) => (value === 7 ? process.exit(1) : value === 9 ? out.append(value) : tx.append(out, value))`,
+    })
+    const consumer = input.consumer('isolated', { follow: false })
+    await consumer.transform(url('stage.js'), { isolation: 'process', args: out.name, deadLetters: dead.name })
+    expect(sorted(await valuesOf(out))).toEqual(numbers(0, 50).filter((value) => value !== 7))
+    expect([await valuesOf(dead), (await input.describeGroup('isolated')).lag]).toEqual([[7], 0])
+  })
+
   test('a sink continues if another process trims past its position while it starts', async () => {
     const warnings = collectWarnings()
     const rights = { ...uses('overtaken', 'overtaken'), admin: ['overtaken'] }

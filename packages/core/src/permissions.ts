@@ -12,6 +12,11 @@ const denied = (what: string, flag: string, field: string): WalrusError =>
     field,
   })
 
+/** Throws `INVALID_ARGUMENT` unless this thread may start processes. `user` names what needs them. */
+export function requireChildPermission(user: string, field: string): void {
+  if (isDenied('child')) throw denied(`the child processes that ${user} needs`, '--allow-child-process', field)
+}
+
 /** Throws `INVALID_ARGUMENT` unless this thread may use the network. `user` names what needs it. */
 export function requireNetPermission(user: string, field: string): void {
   if (isDenied('net')) throw denied(`the sockets that ${user} needs`, '--allow-net', field)

@@ -6,8 +6,17 @@ import { WalrusError } from '@walrus-log/core'
 /** How long a module's `onStop` is awaited. */
 export const STOP_MS_MAX = 10_000
 
-/** How long an aborted handler has to return, and then how long its thread has to end. */
+/** How long an aborted handler has to return, and then how long its thread or process has to end. */
 export const GRACE_MS = 1000
+
+/** How long a module has to load, including its `onStart`. */
+export const LOAD_MS_MAX = 60_000
+
+/** How long a load may continue once it is no longer needed, so that the module's `onStop` can run. */
+export const LOAD_GRACE_MS = 10_000
+
+/** A used thread or process that has not begun its call by then is blocked by what an earlier call has left behind. */
+export const BEGIN_MS_MAX = 5000
 
 /** How warnings name the queue or the stage that runs a module, and their code. */
 export interface ModuleUser {

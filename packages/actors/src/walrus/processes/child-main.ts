@@ -1,0 +1,210 @@
+// The main module of a handler's child process. It loads the module, and runs one call at a time.
+
+// biome-ignore lint/style/noRestrictedImports: it only wraps a pipe to the parent
+import { Socket } from 'node:net'
+import { decodeThrown, encodeError, invalidOption, isError, WalrusError } from '@walrus-log/core'
+import { checkTransform, ReturnedOutput, refusingResults } from '../../log/groups/each/each-options.js'
+import { textsOf } from '../../log/groups/each/sink-positions.js'
+import { decodeValue, encodeResult } from '../../log/queue/job-context.js'
+import { resultsOf } from '../../log/queue/work-batch.js'
+import type { LogRecord } from '../../log/read/batch.js'
+import type { TransactionRecordOptions } from '../../log/transaction/transaction-options.js'
+import { codecOf, type ValueCodec } from '../../log/values/codec.js'
+import { entryUrl } from '../../runtime/entries.js'
+import { loadModule } from '../../runtime/threads/module-loader.js'
+import { startThread } from '../../runtime/threads/start-thread.js'
+import { setImmediate } from '../../runtime/timers.js'
+import { flushSpans } from '../../runtime/tracing/flush-spans.js'
+import { type HandlerModule, startModule } from '../module-hooks.js'
+import { inTrace, RemoteCall } from '../remote-call.js'
+import { RemoteJob, type WorkerLink } from '../remote-job.js'
+import { Channel, type Handlers } from './channel.js'
+import { addOutput, childWalrus } from './child-log.js'
+import { killGroup } from './kill-group.js'
+import {
+  CHANNEL_FD,
+  type ChildCalls,
+  type LoadRequest,
+  type ParentCalls,
+  type SentResult,
+  type Trace,
+  type WatchdogData,
+} from './messages.js'
+import { Outputs, unpackRecords } from './sent-records.js'
+
+type Handle = (input: unknown, context: unknown) => unknown
+type AppendFor = (input: number) => (topic: unknown, value: unknown, options?: TransactionRecordOptions) => void
+
+const begun = new Uint8Array(new SharedArrayBuffer(1))
+const end = (): void => killGroup(process.pid)
+
+// These are set by `load`.
+let module: HandlerModule
+let handle: Handle
+let codec: ValueCodec
+let walrus: unknown
+
+let current: RemoteCall | undefined
+
+/** Resolves once this process can no longer outlive its parent. */
+function startWatchdog(): Promise<unknown> {
+  const data: WatchdogData = { memoryBytesMax: Number(process.argv[2]), begun }
+  const watchdog = startThread(entryUrl('process-watchdog'), { name: 'walrus watchdog', data })
+  void watchdog.ended.then(({ error }) => {
+    parent.tell('failing', encodeError(error))
+    end()
+  })
+  return new Promise((resolve) => watchdog.onMessage(resolve))
+}
+
+async function load({
+  kind,
+  url,
+  args: sent,
+  source,
+  directory,
+}: LoadRequest): Promise<ReturnType<ChildCalls['load']>> {
+  const args = sent === null ? undefined : (await import('./sent-args.js')).unpackArgs(sent)
+  await watching
+  codec = codecOf(source)
+  walrus = childWalrus(parent, directory)
+  module = await startModule({ load: loadModule, walrus: () => walrus }, url, args)
+  handle = module.handle as Handle
+  try {
+    if (kind === 'transform' || kind === 'transformBatch') checkTransform(handle, {}, source.name)
+  } catch (error) {
+    await module.stop()
+    throw error
+  }
+  if (kind === 'transform') handle = refusingResults(handle) as Handle
+  const exported = Object.keys(module.exports).filter((name) => module.exports[name] != null)
+  return { exported, warning: module.warning }
+}
+
+/** Makes `call` the one that `abort` reaches, and shows the watchdog that it has begun. */
+async function running<Result>(call: RemoteCall, run: () => Result): Promise<Awaited<Result>> {
+  Atomics.add(begun, 0, 1)
+  current = call
+  try {
+    return await run()
+  } finally {
+    current = undefined
+  }
+}
+
+/** Calls the handler. `inputOf` runs as a part of the call, so that its errors are the call's. The context gets the call's signal. */
+function callHandler(trace: Trace, inputOf: () => unknown, context: object, call = new RemoteCall()): Promise<unknown> {
+  Object.defineProperty(context, 'signal', { enumerable: true, configurable: true, get: () => call.signal })
+  return running(call, () => inTrace(trace, () => handle(inputOf(), context)))
+}
+
+/** Resolves to the outputs. */
+async function transform(
+  trace: Trace,
+  input: unknown,
+  contextOf: (appendFor: AppendFor) => object,
+): Promise<Uint8Array> {
+  const call = new RemoteCall()
+  let outputs: Outputs | undefined = new Outputs()
+  const appendFor: AppendFor = (index) => (topic, value, options) => {
+    call.throwIfAborted()
+    if (outputs === undefined)
+      throw new WalrusError('CLOSED', 'the transaction has ended; await all work before your function returns')
+    addOutput(outputs, index, topic, value, options)
+  }
+  try {
+    await callHandler(trace, () => input, contextOf(appendFor), call)
+    return outputs.bytes
+  } finally {
+    outputs = undefined
+  }
+}
+
+const sendable = (result: Uint8Array | null | Error): SentResult =>
+  isError(result) ? { error: encodeError(result) } : result
+
+const worker: WorkerLink = {
+  progress: (call, progress) => parent.tell('progress', call, progress),
+  async save(call, state) {
+    const refusal = await parent.ask('save', call, state)
+    return refusal && { ...refusal, error: decodeThrown(refusal.error) }
+  },
+  bytesWaiting: () => parent.bytesWaiting,
+}
+
+const calls: Handlers<ChildCalls> = {
+  load,
+  async each(sent, attempt, trace) {
+    await callHandler(trace, () => unpackRecords(sent, codec)[0], { attempt })
+  },
+  transform: (sent, attempt, trace) =>
+    transform(trace, unpackRecords(sent, codec)[0], (appendFor) => ({ attempt, append: appendFor(0) })).catch(
+      (error) => {
+        if (!ReturnedOutput.is(error)) throw error
+        return error.message.slice(`${error.code}: `.length) as string
+      },
+    ),
+  transformBatch(sent, trace) {
+    const records = unpackRecords(sent, codec)
+    const indexes = new Map<LogRecord, number>()
+    for (let index = 0; index < records.length; index++) indexes.set(records[index], index)
+    return transform(trace, records, (appendFor) => ({
+      transactionOf(record: LogRecord) {
+        const index = indexes.get(record)
+        if (index === undefined) throw invalidOption('record', 'one of the records of this call', record)
+        return { append: appendFor(index) }
+      },
+    }))
+  },
+  async eachBatch(sent, attempt, [after, before], trace) {
+    const [positions, previous] = [new Map(after), new Map(before)]
+    let usesPositions = false
+    const used = <Value>(map: Value): Value => {
+      usesPositions = true
+      return map
+    }
+    await callHandler(trace, () => unpackRecords(sent, codec), {
+      attempt,
+      get positions() {
+        return used(positions)
+      },
+      get previous() {
+        return used(previous)
+      },
+    })
+    return usesPositions
+  },
+  async positions() {
+    const positions = module.exports['positions'] as () => unknown
+    return textsOf(await running(new RemoteCall(), () => inTrace(null, positions)))
+  },
+  async work(...start) {
+    const job = new RemoteJob(start, worker)
+    const answer = await running(job, () => job.run(handle, codec, walrus))
+    return isError(answer) ? sendable(answer) : answer
+  },
+  async workBatch(sent, trace) {
+    const jobsOf = () => sent.map((job) => ({ ...job, input: decodeValue(codec, job.input) }))
+    const results = resultsOf(await callHandler(trace, jobsOf, { walrus }), sent.length)
+    return results && Array.from(results, (result) => sendable(encodeResult(codec, result)))
+  },
+  abort: (reason) => current?.abort(decodeThrown(reason)),
+  async stop() {
+    const problem = await module.stop()
+    await flushSpans().catch(() => {})
+    // The module's listeners may flush a file. The signal then skips the destructors of addons, which may hang or abort.
+    setImmediate(() => process.once('exit', end).exit())
+    return problem
+  },
+}
+
+// A service manager may signal every process of the service. The parent decides when this one ends.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})
+process.on('uncaughtExceptionMonitor', (error) => {
+  const isCaught = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()
+  if (!isCaught) parent.tell('failing', encodeError(error))
+})
+// Without the pipe, the event loop could run empty, and exit before the watchdog has ended what the module has started.
+const pipe = new Socket({ fd: CHANNEL_FD, readable: true, writable: true }).on('close', end)
+const parent: Channel<ParentCalls, ChildCalls> = new Channel(pipe, calls, end)
+const watching = startWatchdog()
