@@ -12,6 +12,7 @@ const KINDS = {
     peers: 'bench/bench-peers.mjs',
     asks: 'bench/bench-asks.mjs',
     requests: 'bench/bench-requests.mjs',
+    handlers: 'bench/bench-handlers.mjs',
     starts: 'bench/bench-starts.mjs',
     budgets: 'bench/budgets.mjs',
     resources: 'test.mjs resources',

@@ -114,16 +114,18 @@ test("a child gets the process's flags, except those of the debugger, the watch 
   expect(processFlags({ execArgv: ['--experimental-config-file=node.json'], env: {}, isLimited: true })).toBeUndefined()
 })
 
-test('under the permission model, a child needs its flag, and keeps the limits', async () => {
+test('under the permission model, a child needs its flags, and keeps the limits', async () => {
   const url = program({
     'main.js': RUN_JOB,
-    'job.js': `export default () => ['fs.write', 'net', 'worker'].map((scope) => process.permission.has(scope)).join()`,
+    'job.js': `export default () => ['fs.write', 'inspector', 'worker'].map((scope) => process.permission.has(scope)).join()`,
   })
   const folder = path.dirname(fileURLToPath(url('main.js')))
   const reads = [folder, CHECKOUT].map((allowed) => `--allow-fs-read=${allowed}`)
   const flags = ['--permission', '--allow-worker', '--allow-addons', ...reads, `--allow-fs-write=${folder}/data/*`]
   expect(await outputOf(url('main.js'), flags)).toMatch(/start Node with --allow-child-process$/)
-  expect(await outputOf(url('main.js'), [...flags, '--allow-child-process'])).toBe('false,false,true')
+  flags.push('--allow-child-process')
+  expect(await outputOf(url('main.js'), flags)).toMatch(/start Node with --allow-net$/)
+  expect(await outputOf(url('main.js'), [...flags, '--allow-net'])).toBe('false,false,true')
 })
 
 test.each([

@@ -1,7 +1,7 @@
 // Decides how a handler's process is started, and refuses where none can be.
 
 import { fileURLToPath } from 'node:url'
-import { invalidOption, requireChildPermission, WalrusError } from '@walrus-log/core'
+import { invalidOption, requireChildPermission, requireNetPermission, WalrusError } from '@walrus-log/core'
 import { entryUrl } from '../../runtime/entries.js'
 import type { HeapLimits } from '../../runtime/heap-limits.js'
 import { IS_NODE, processFlags } from '../../runtime/threads/thread-flags.js'
@@ -26,6 +26,8 @@ export function childCommand(memoryBytesMax: number | undefined, limits: HeapLim
       "isolation: 'process' needs the node executable, and not Bun, Deno, Electron or a single executable application; omit it to use threads",
     )
   requireChildPermission("isolation: 'process'", 'isolation')
+  // Node counts the child's end of the pipe as a socket.
+  requireNetPermission("isolation: 'process'", 'isolation')
   const flags = processFlags()
   if (flags === undefined)
     throw refusal(

@@ -107,7 +107,10 @@ const traced = <Options extends object>(options: Options): Options =>
   propagation.isOn ? withActiveTrace(options) : options
 
 /** The parent checks the options. Only their signal stays here, where it ends the wait. */
-function withOptions<Result>(options: CallOptions & Record<string, unknown>, ask: (packed: Uint8Array) => Promise<Result>): Promise<Result> {
+function withOptions<Result>(
+  options: CallOptions & Record<string, unknown>,
+  ask: (packed: Uint8Array) => Promise<Result>,
+): Promise<Result> {
   if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object', options)
   const { signal: given, ...others } = options
   const signal = signalOf({ signal: given })

@@ -14,7 +14,9 @@ import { entryUrl } from '../../runtime/entries.js'
 import { loadModule } from '../../runtime/threads/module-loader.js'
 import { startThread } from '../../runtime/threads/start-thread.js'
 import { setImmediate } from '../../runtime/timers.js'
-import { flushSpans } from '../../runtime/tracing/flush-spans.js'
+import { propagation } from '../../runtime/tracing/active-context.js'
+import { inTraceOf } from '../../runtime/tracing/records.js'
+import { flushSpans } from '../../system/threads/flush-spans.js'
 import { type HandlerModule, startModule } from '../module-hooks.js'
 import { inTrace, RemoteCall } from '../remote-call.js'
 import { RemoteJob, type WorkerLink } from '../remote-job.js'
@@ -152,7 +154,10 @@ const calls: Handlers<ChildCalls> = {
       transactionOf(record: LogRecord) {
         const index = indexes.get(record)
         if (index === undefined) throw invalidOption('record', 'one of the records of this call', record)
-        return { append: appendFor(index) }
+        const append = appendFor(index)
+        if (!propagation.isOn) return { append }
+        // Each output continues the trace of its own record.
+        return { append: (...args: Parameters<typeof append>) => inTraceOf(record, () => append(...args)) }
       },
     }))
   },
@@ -200,11 +205,11 @@ const calls: Handlers<ChildCalls> = {
 
 // A service manager may signal every process of the service. The parent decides when this one ends.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})
-process.on('uncaughtExceptionMonitor', (error) => {
-  const isCaught = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()
-  if (!isCaught) parent.tell('failing', encodeError(error))
-})
 // Without the pipe, the event loop could run empty, and exit before the watchdog has ended what the module has started.
 const pipe = new Socket({ fd: CHANNEL_FD, readable: true, writable: true }).on('close', end)
 const parent: Channel<ParentCalls, ChildCalls> = new Channel(pipe, calls, end)
 const watching = startWatchdog()
+process.on('uncaughtExceptionMonitor', (error) => {
+  const isCaught = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()
+  if (!isCaught) parent.tell('failing', encodeError(error))
+})

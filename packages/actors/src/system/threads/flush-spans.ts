@@ -1,5 +1,5 @@
-import { withinDeadline } from '../deadline.js'
-import { findSdk } from './open-telemetry.js'
+import { withinDeadline } from '../../runtime/deadline.js'
+import { findSdk } from '../../runtime/tracing/open-telemetry.js'
 
 /** The longest that a thread or a child process waits for its spans to be exported before it exits. The exporter may be unable to reach its collector. */
 export const FLUSH_MS_MAX = 2_000
