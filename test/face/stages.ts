@@ -45,6 +45,24 @@ export function stageTests(host: Host): void {
     expect([await valuesOf(dead), (await input.describeGroup('isolated')).lag]).toEqual([[7], 0])
   })
 
+  test('a job in a child process keeps its state when that ends, and adds another job', async () => {
+    collectWarnings()
+    const own = ['queue-isolated']
+    const queue = await (await host.walrus({ admin: own, produce: own, consume: own })).queue(own[0])
+    const url = program({
+      'job.js': `
+        export default async (name, { walrus, save, saved }) => {
+          if (name === '') return 'added'
+          if (saved === undefined) await save('kept'), process.exit(1)
+          await (await walrus.queue(name)).add('', { id: 'second' })
+          return saved
+        }`,
+    })
+    await using _worker = queue.work(url('job.js'), { isolation: 'process', retryMs: [0] })
+    await queue.add(own[0], { id: 'first' })
+    expect([await queue.result('first'), await queue.result('second')]).toEqual(['kept', 'added'])
+  })
+
   test('a sink continues if another process trims past its position while it starts', async () => {
     const warnings = collectWarnings()
     const rights = { ...uses('overtaken', 'overtaken'), admin: ['overtaken'] }

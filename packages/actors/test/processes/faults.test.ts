@@ -133,3 +133,12 @@ test('no child or grandchild outlives a killed parent, even in a native hang', a
   await once(parent, 'exit')
   await until(() => !notes().some(isAlive))
 })
+
+test("a batch of jobs that loops is ended at the time limit, in which its process's start does not count", async () => {
+  const { queue, result, url } = await open(`
+    export const onStart = () => new Promise((resolve) => setTimeout(resolve, 1500))
+    export default (jobs) => jobs.map(({ input }) => { while (input); return 'done' })`)
+  await using _worker = queue.workBatch(url, { ...ISOLATED, timeoutMs: 1000 })
+  expect(await errorOf(result(true))).toMatchObject({ message: expect.stringContaining('within 1000 ms') })
+  expect(await result(false)).toBe('done')
+})

@@ -6,7 +6,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, expectTypeOf, onTestFinished, test } from 'vitest'
-import { type Transaction, type Walrus, withTestKit } from '#actors/index.js'
+import { type ActorDefinition, type Transaction, type Walrus, withTestKit } from '#actors/index.js'
 import { processFlags } from '#actors/runtime/threads/thread-flags.js'
 import { ModuleProcesses } from '#actors/walrus/processes/module-processes.js'
 import type { ProcessTopic, ProcessWalrus } from '#actors/walrus/processes/process-walrus.js'
@@ -154,7 +154,7 @@ test("a stage's processes can belong to an actor's thread, and end with that act
       async start() { (await walrus.topic('in')).consumer('g').each(new URL('${url}'), { isolation: 'process' }).catch(() => {}) },
     }))`,
   )
-  const ref = await walrus.spawn<{ start(): void }>(actor)
+  const ref = await walrus.spawn<{ default: ActorDefinition<{ start(): void }, undefined> }>(actor)
   await ref.ask.start()
   await until(() => notes().length === 1)
   expect(isAlive(notes()[0])).toBe(true)

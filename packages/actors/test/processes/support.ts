@@ -51,7 +51,7 @@ export async function open(source: string, count = 0) {
   const warnings = collectWarnings()
   const walrus = await openInlineLog(undefined, { actors: { polling: false } })
   const topic = await fill(walrus, 'in', count, 1)
-  const out = await walrus.topic<unknown>('out', { codec: 'json' })
+  const out = await walrus.topic<number>('out', { codec: 'json' })
   const queue = await walrus.queue('jobs')
   const result = async (input: unknown) => queue.result((await queue.add(input)).id)
   return { walrus, topic, out, queue, result, warnings, ...notingProgram(source) }

@@ -65,7 +65,7 @@ export class Child {
       child.on('error', (error) => (this.#why ||= `it could not start: ${error.message}`))
       child.once('exit', () => {
         this.isEnding = true
-        killGroup(child.pid!)
+        if (HAS_GROUPS) killGroup(child.pid!)
         // A process that has left the group may keep the pipes open.
         after(GRACE_MS, () => [pipe, this.#lifeline].map((stream) => stream.destroy()))
       })

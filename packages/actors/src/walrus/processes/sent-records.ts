@@ -56,10 +56,14 @@ export function unpackRecords(bytes: Uint8Array, codec: ValueCodec): LogRecord[]
   region.u8.set(bytes)
   const lazyCopy = new LazyCopy(0, bytes.length)
   const records: LogRecord[] = []
+  // The records of one stored batch share it.
+  let source: ConstructorParameters<typeof LogRecord>[0] | undefined
   for (let at = 0; at < bytes.length;) {
     const partition = region.u32[(at >>> 2) + 4]
     const leaseEpoch = region.u32[(at >>> 2) + 5]
-    const source = { partition, leaseEpoch, timestampFirst: f64[(at >>> 3) + 1], codec, region, lazyCopy }
+    const timestampFirst = f64[(at >>> 3) + 1]
+    if (source?.timestampFirst !== timestampFirst || source.partition !== partition || source.leaseEpoch !== leaseEpoch)
+      source = { partition, leaseEpoch, timestampFirst, codec, region, lazyCopy }
     const record = new LogRecord(source, at + RECORD_HEAD_BYTES, f64[at >>> 3])
     records.push(record)
     at += RECORD_HEAD_BYTES + align8(record.storedBytes)
