@@ -30,7 +30,9 @@ export function stageTests(host: Host): void {
   test('transformBatch and eachBatch give up only their bad records', async () => {
     const names = ['batched', 'batched.out', 'batched.dead']
     const walrus = await host.walrus({ produce: names, consume: names, group: ['batched'] })
-    const [input, out, dead] = await Promise.all(names.map((name) => walrus.topic<number>(name, { codec: 'json', partitions: 2 })))
+    const [input, out, dead] = await Promise.all(
+      names.map((name) => walrus.topic<number>(name, { codec: 'json', partitions: 2 })),
+    )
     await appendNumbers(input, 0, 50)
     const options = { deadLetters: dead.name }
     await input.consumer('batched', { follow: false }).transformBatch((records, { transactionOf }) => {
@@ -45,6 +47,42 @@ export function stageTests(host: Host): void {
     expect(sorted(rows)).toEqual(numbers(0, 50).filter((value) => value !== 7 && value !== 30))
     expect(sorted(await valuesOf(dead))).toEqual([7, 30])
     expect(await out.describeGroup('batched')).toMatchObject({ lag: 0, deliveries: { retrying: 0, deadLetters: 1 } })
+  })
+
+  test('a stage in a child process stores its output once, and survives a record that ends its process', async () => {
+    collectWarnings()
+    const names = ['isolated', 'isolated.out', 'isolated.dead']
+    const walrus = await host.walrus({ produce: names, consume: names, group: ['isolated'] })
+    const [input, out, dead] = await Promise.all(names.map((name) => walrus.topic<number>(name, { codec: 'json' })))
+    await appendNumbers(input, 0, 50)
+    const url = program({
+      'stage.js': `
+        let out
+        export async function onStart({ walrus, args }) { out = await walrus.topic(args) }
+        export default async ({ value }, tx) => (value === 7 ? process.exit(1) : value === 9 ? out.append(value) : tx.append(out, value))`,
+    })
+    const consumer = input.consumer('isolated', { follow: false })
+    await consumer.transform(url('stage.js'), { isolation: 'process', args: out.name, deadLetters: dead.name })
+    expect(sorted(await valuesOf(out))).toEqual(numbers(0, 50).filter((value) => value !== 7))
+    expect([await valuesOf(dead), (await input.describeGroup('isolated')).lag]).toEqual([[7], 0])
+  })
+
+  test('a job in a child process keeps its state when that ends, and adds another job', async () => {
+    collectWarnings()
+    const own = ['queue-isolated']
+    const queue = await (await host.walrus({ admin: own, produce: own, consume: own })).queue(own[0])
+    const url = program({
+      'job.js': `
+        export default async (name, { walrus, save, saved }) => {
+          if (name === '') return 'added'
+          if (saved === undefined) await save('kept'), process.exit(1)
+          await (await walrus.queue(name)).add('', { id: 'second' })
+          return saved
+        }`,
+    })
+    await using _worker = queue.work(url('job.js'), { isolation: 'process', retryMs: [0] })
+    await queue.add(own[0], { id: 'first' })
+    expect([await queue.result('first'), await queue.result('second')]).toEqual(['kept', 'added'])
   })
 
   test('a sink continues if another process trims past its position while it starts', async () => {

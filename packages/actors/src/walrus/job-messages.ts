@@ -3,11 +3,12 @@
 //   worker:  `load`, once; then `run` or `runBatch`, one at a time; `abort`, after which the thread is ended
 //   job:     `progress` and `save`, at any time. They name their call, because a handler can use its context after it has returned
 
-import type { Codec, EncodedError } from '@walrus-log/core'
+import type { Codec } from '@walrus-log/core'
 import type { EncodedResults } from '../log/queue/batch-context.js'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import type { ModuleRunner, ModuleUser } from './handler-thread.js'
+import type { Thrown } from './remote-call.js'
 
 export interface RunnerArgs extends ModuleUser {
   topic: { name: string; codec: Codec }
@@ -24,8 +25,6 @@ export type JobStart = [
   input: Uint8Array | null,
   trace: TraceHeaders | null,
 ]
-
-export type Thrown = EncodedError | string | number | boolean | null | undefined
 
 /** What `encodeResult` has returned, the delay of `postpone`, or what the handler has thrown. */
 export type Answer = Uint8Array | null | Error | number | [thrown: Thrown]

@@ -28,6 +28,8 @@ export interface FilledHandlerOptions {
 export interface Hosted {
   /** Set in one of a stage's threads. */
   watcher?: CallWatcher
+  /** Set if the handler passes its calls to child processes. Commits are then sized and paced like those of a stage with one thread. */
+  isInProcesses?: boolean
   /**
    * Set if the handler sends its records to entities. A closing log then waits for their answers instead of aborting the calls. `retryMs` is
    * trusted, and if it throws, the attempt does not count.
