@@ -39,13 +39,21 @@ export const STAGE_RULES = [
     '«this.#words[this.#at + STAGE_RUNNING_AT] > 1»',
     'false',
   ]),
-  inBatches('only their bad records', 'a record that fails alone needs a witness', [SPLIT, 'if («!isWitnessed»)', 'false']),
+  inBatches('only their bad records', 'a record that fails alone needs a witness', [
+    SPLIT,
+    'if («!isWitnessed»)',
+    'false',
+  ]),
   inBatches('only their bad records', 'the output of a failed call is dropped', [
     'log/groups/each/transform-batch',
     '«OpenTransaction.clear(item.transaction)»',
     'undefined',
   ]),
-  inBatches('only their bad records', 'a witness that has overtaken its key runs again', [SPLIT, '«follows(early, item)»', 'false']),
+  inBatches('only their bad records', 'a witness that has overtaken its key runs again', [
+    SPLIT,
+    '«follows(early, item)»',
+    'false',
+  ]),
   inBatches('only their bad records', "a sink's cursor stops at its first unresolved record", [
     'log/groups/each/sink-batch',
     '«ranges.get(partition)?.first.offset»',

@@ -35,7 +35,11 @@ export async function subscribe<Value, P extends object>(
   return new ActorSubscription<Value>({
     topic: opened.name,
     consumer: opened.consumer(group, { checkpoint, from, name: filled.name }),
-    room: new RoomPacer(opened.parts.client, `the subscription of group ${shown(group)} to ${opened.name}`, 'WALRUS_CONSUMER_FULL'),
+    room: new RoomPacer(
+      opened.parts.client,
+      `the subscription of group ${shown(group)} to ${opened.name}`,
+      'WALRUS_CONSUMER_FULL',
+    ),
     ref,
     watch: (signal) => walrus.watch(ref, { signal }),
     options: filled,

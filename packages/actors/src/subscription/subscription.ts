@@ -1,7 +1,6 @@
 import { backoffMs, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
 import type { CallOptions } from '../log/common/call-options.js'
 import { awaitEnd } from '../log/common/call-options.js'
-import { isLackOfRoom } from '../log/common/disk-room.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../log/handlers/attempts.js'
@@ -9,6 +8,7 @@ import { isNonRetryableAnswer } from '../log/handlers/non-retryable-error.js'
 import type { RoomPacer } from '../log/handlers/room-pacer.js'
 import type { LogRecord } from '../log/read/batch.js'
 import { withinDeadline } from '../runtime/deadline.js'
+import { isLackOfRoom } from '../runtime/lack-of-room.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { clearTimeout, performance, setTimeout } from '../runtime/timers.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
@@ -275,17 +275,31 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   #failed(message: readonly SubscribedRecord[], startedMs: number | undefined, error: Error): void {
     const isRetried = isWorthRetrying(error)
     const awaitsRoom = isRetried && isLackOfRoom(error)
-    if (isRetried) this.#pauseMs ??= awaitsRoom ? this.#pacer.delayMs(error) : backoffMs(this.#retries++, PAUSE_MS, PAUSE_MS_MAX)
+    if (isRetried)
+      this.#pauseMs ??= awaitsRoom ? this.#pacer.delayMs(error) : backoffMs(this.#retries++, PAUSE_MS, PAUSE_MS_MAX)
     else this.#finish(endOf(error))
     if (systemErrorCode(error) !== 'ACTOR_FAILED') return
     this.#publish(message, startedMs, awaitsRoom ? 'postponed' : isRetried ? 'retried' : 'failed', error)
     if (!awaitsRoom) this.#failures.set(message, (this.#failures.get(message) ?? 0) + 1)
   }
 
-  #publish(message: readonly SubscribedRecord[], startedMs: number | undefined, outcome: Attempt['outcome'], error?: Error): void {
+  #publish(
+    message: readonly SubscribedRecord[],
+    startedMs: number | undefined,
+    outcome: Attempt['outcome'],
+    error?: Error,
+  ): void {
     if (startedMs === undefined) return
     const [attempt, durationMs] = [(this.#failures.get(message) ?? 0) + 1, performance.now() - startedMs]
-    const common = { topic: this.#topic, group: this.group, attempt, outcome, durationMs, error, delayMs: this.#pauseMs }
+    const common = {
+      topic: this.#topic,
+      group: this.group,
+      attempt,
+      outcome,
+      durationMs,
+      error,
+      delayMs: this.#pauseMs,
+    }
     for (const { partition, offset } of message) publishAttempt(recordAttempts, { ...common, partition, offset })
   }
 

@@ -37,8 +37,12 @@ describe.for(Object.keys(RUNS))('%s on a thread', (name) => {
       }`)
       await RUNS[name](walrus, url, { deadLetters: 'dead', timeoutMs: fault === 'loops' ? 1000 : undefined })
       expect(sorted(new Set(notes().map(Number)))).toEqual(allBut(COUNT, 17))
-      expect(await lettersOf(walrus)).toEqual([{ value: 17, attempts: 1, error: expect.stringContaining(ERRORS[fault]) }])
-      expect(attempts.filter(({ outcome }) => outcome === 'failed')).toMatchObject([{ attempt: 1, error: expect.any(Error) }])
+      expect(await lettersOf(walrus)).toEqual([
+        { value: 17, attempts: 1, error: expect.stringContaining(ERRORS[fault]) },
+      ])
+      expect(attempts.filter(({ outcome }) => outcome === 'failed')).toMatchObject([
+        { attempt: 1, error: expect.any(Error) },
+      ])
       if (fault === 'throws') expect(attempts.filter(({ outcome }) => outcome === 'done')).toHaveLength(COUNT - 1)
     })
 })

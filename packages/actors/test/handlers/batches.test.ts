@@ -8,7 +8,8 @@ import { allBut, BATCH_KINDS, inputOf, lettersOf, Positions, sorted } from './ki
 const ONCE = { follow: false }
 const inKit = (title: string, run: (kit: TestKit, warnings: string[]) => Promise<void>) =>
   test(title, () => withTestKit((kit) => run(kit, collectWarnings()), { eventsMax: 200_000 }))
-const lettered = async (kit: TestKit): Promise<number[]> => sorted((await kit.until(lettersOf(kit.walrus))).map(({ value }) => value))
+const lettered = async (kit: TestKit): Promise<number[]> =>
+  sorted((await kit.until(lettersOf(kit.walrus))).map(({ value }) => value))
 const valuesIn = (records: LogRecord<number>[]): number[] => records.map(({ value }) => value)
 
 function slowly<Note>(kit: TestKit, notes: Note[], note: Note): Promise<void> {
@@ -79,7 +80,9 @@ describe.for(Object.keys(BATCH_KINDS))('%s', (name) => {
     await kind.start(kit.walrus, new Store(...bad).handle, { retryMs: [1000, 1000] })
     await kit.advance(120_000)
     const letters = await kit.until(lettersOf(kit.walrus))
-    expect(letters.map(({ value, attempts }) => `${value} ${attempts}`).sort()).toEqual(bad.map((value) => `${value} 3`).sort())
+    expect(letters.map(({ value, attempts }) => `${value} ${attempts}`).sort()).toEqual(
+      bad.map((value) => `${value} 3`).sort(),
+    )
   })
 
   inKit('a backlog of records that throw NonRetryableError is no outage', async (kit, warnings) => {
@@ -95,7 +98,9 @@ describe.for(Object.keys(BATCH_KINDS))('%s', (name) => {
     const stored: number[] = []
     let aborts = 0
     const handle = (values: number[], signal?: AbortSignal) =>
-      values.includes(41) ? new Promise(() => signal!.addEventListener('abort', () => aborts++)) : stored.push(...values)
+      values.includes(41)
+        ? new Promise(() => signal!.addEventListener('abort', () => aborts++))
+        : stored.push(...values)
     await kind.add(kit.walrus, numbers(100))
     await kind.start(kit.walrus, handle, { timeoutMs: 1000 })
     await kit.advance(10_000)
@@ -159,7 +164,7 @@ describe('transformBatch', () => {
     expect([await sortedValuesOf(out), await lettered(kit)]).toEqual([allBut(50, 7), [7]])
   })
 
-  inKit("has each key once in a batch, and a busy key does not wait out waitMs", async (kit) => {
+  inKit('has each key once in a batch, and a busy key does not wait out waitMs', async (kit) => {
     const input = await inputOf(kit.walrus)
     await Promise.all(numbers(6).map((value) => input.append(value, { key: value < 2 ? `${value}` : 'busy' })))
     const store = new Store()
@@ -180,7 +185,10 @@ describe('transformBatch', () => {
     const input = await fill(kit.walrus, 'in', 20)
     let calls = 0
     const running = input.consumer('g', ONCE).transformBatch((records) => [calls++, records], { deadLetters: 'dead' })
-    await expect(kit.until(running)).rejects.toMatchObject({ field: 'handle', message: expect.stringContaining('transactionOf') })
+    await expect(kit.until(running)).rejects.toMatchObject({
+      field: 'handle',
+      message: expect.stringContaining('transactionOf'),
+    })
     expect([calls, (await input.describeGroup('g')).lag]).toEqual([1, 20])
   })
 
@@ -255,13 +263,17 @@ describe('eachBatch', () => {
     expect(await deliveriesOf(kit)).toMatchObject({ retrying: 20, failed: 3, deadLetters: 0 })
     store.isDown = false
     await kit.advance(1000)
-    expect([await deliveriesOf(kit), (await input.describeGroup('g')).lag]).toMatchObject([{ retrying: 0, failed: 3 }, 0])
+    expect([await deliveriesOf(kit), (await input.describeGroup('g')).lag]).toMatchObject([
+      { retrying: 0, failed: 3 },
+      0,
+    ])
   })
 
   inKit('keeps its count of dead letters through a restart', async (kit) => {
     const store = new Store(3)
     const input = await fill(kit.walrus, 'in', 10)
-    const run = () => input.consumer('g', ONCE).eachBatch((records) => store.handle(valuesIn(records)), { deadLetters: 'dead' })
+    const run = () =>
+      input.consumer('g', ONCE).eachBatch((records) => store.handle(valuesIn(records)), { deadLetters: 'dead' })
     await kit.until(run())
     await input.append(10)
     await kit.until(run())
@@ -272,7 +284,11 @@ describe('eachBatch', () => {
     const store = new Store(5)
     const input = await fill(kit.walrus, 'in', 10)
     const consumer = input.consumer('g')
-    void consumer.eachBatch((records) => store.handle(valuesIn(records)), { waitMs: 0, retryMs: [60_000], deadLetters: 'dead' })
+    void consumer.eachBatch((records) => store.handle(valuesIn(records)), {
+      waitMs: 0,
+      retryMs: [60_000],
+      deadLetters: 'dead',
+    })
     await kit.advance(10)
     expect((await input.describeGroup('g')).partitions).toMatchObject([{ cursor: 5 }])
     expect(await kit.until(input.inFlight('g'))).toMatchObject([{ offset: 5, state: 'retrying', attempt: 1 }])
@@ -292,21 +308,26 @@ describe('eachBatch', () => {
   })
 
   for (const hasPositions of [false, true])
-    inKit(`failNow gives up the record of a call that hangs, ${hasPositions ? 'with' : 'without'} positions`, async (kit) => {
-      const [input, positions, stored] = [await fill(kit.walrus, 'in', 4), new Positions(), [] as number[]]
-      const options = { waitMs: 0, deadLetters: 'dead', positions: hasPositions ? positions.load : undefined }
-      void input.consumer('g').eachBatch(async (records, context) => {
-        if (valuesIn(records).includes(0)) await new Promise(() => {})
-        if (hasPositions) positions.store(context)
-        stored.push(...valuesIn(records))
-      }, options)
-      await kit.advance(10)
-      expect(await kit.until(input.failNow('g', { partition: 0, offset: 2 }))).toBe(false)
-      expect(await kit.until(input.failNow('g', { partition: 0, offset: 0 }))).toBe(true)
-      await kit.advance(10)
-      expect(await kit.until(lettersOf(kit.walrus))).toMatchObject([{ value: 0, error: expect.stringContaining('failNow') }])
-      expect([stored, (await input.describeGroup('g')).lag]).toEqual([[1, 2, 3], 0])
-    })
+    inKit(
+      `failNow gives up the record of a call that hangs, ${hasPositions ? 'with' : 'without'} positions`,
+      async (kit) => {
+        const [input, positions, stored] = [await fill(kit.walrus, 'in', 4), new Positions(), [] as number[]]
+        const options = { waitMs: 0, deadLetters: 'dead', positions: hasPositions ? positions.load : undefined }
+        void input.consumer('g').eachBatch(async (records, context) => {
+          if (valuesIn(records).includes(0)) await new Promise(() => {})
+          if (hasPositions) positions.store(context)
+          stored.push(...valuesIn(records))
+        }, options)
+        await kit.advance(10)
+        expect(await kit.until(input.failNow('g', { partition: 0, offset: 2 }))).toBe(false)
+        expect(await kit.until(input.failNow('g', { partition: 0, offset: 0 }))).toBe(true)
+        await kit.advance(10)
+        expect(await kit.until(lettersOf(kit.walrus))).toMatchObject([
+          { value: 0, error: expect.stringContaining('failNow') },
+        ])
+        expect([stored, (await input.describeGroup('g')).lag]).toEqual([[1, 2, 3], 0])
+      },
+    )
 
   inKit('rejects if a call without records does not store its positions', async (kit) => {
     const [input, positions, store] = [await fill(kit.walrus, 'in', 6), new Positions(), new Store(2)]

@@ -20,11 +20,15 @@ describe.for(Object.keys(KINDS))('%s', (name) => {
     const startMs = Date.now()
     // A sink with positions also makes calls without records, and repeats a call after such a one.
     let isRepeat = false
-    const running = await kind.start(kit.walrus, (values, signal) => {
-      if (values.length > 0 && !isRepeat) times.push(Date.now() - startMs)
-      isRepeat = values.length === 0
-      return isRepeat ? undefined : act(times.length, signal)
-    }, options)
+    const running = await kind.start(
+      kit.walrus,
+      (values, signal) => {
+        if (values.length > 0 && !isRepeat) times.push(Date.now() - startMs)
+        isRepeat = values.length === 0
+        return isRepeat ? undefined : act(times.length, signal)
+      },
+      options,
+    )
     await kit.advance(600_000)
     await kit.until(running.close())
     const attempts = published.map(({ attempt, outcome }) => `${attempt} ${outcome}`)
@@ -55,8 +59,13 @@ describe.for(Object.keys(KINDS))('%s', (name) => {
   test('a NonRetryableError makes its attempt the last', () =>
     withTestKit(async (kit) => {
       const full = new WalrusError('DISK_FULL', 'full')
-      const { attempts, letters } = await run(kit, () => fail(new NonRetryableError('never', { cause: full })), { retryMs: [1] })
-      expect([attempts, letters]).toMatchObject([['1 failed'], [{ attempts: 1, error: expect.stringContaining('never') }]])
+      const { attempts, letters } = await run(kit, () => fail(new NonRetryableError('never', { cause: full })), {
+        retryMs: [1],
+      })
+      expect([attempts, letters]).toMatchObject([
+        ['1 failed'],
+        [{ attempts: 1, error: expect.stringContaining('never') }],
+      ])
     }))
 
   test('if a disposal fails too, both errors are kept, and a NonRetryableError counts', () =>
@@ -66,7 +75,9 @@ describe.for(Object.keys(KINDS))('%s', (name) => {
         throw new NonRetryableError('no such customer')
       }
       const { letters } = await run(kit, act, { retryMs: [1] })
-      expect(letters).toEqual([{ value: 7, attempts: 1, error: expect.stringMatching(/no such customer.*cannot close/) }])
+      expect(letters).toEqual([
+        { value: 7, attempts: 1, error: expect.stringMatching(/no such customer.*cannot close/) },
+      ])
     }))
 
   test('a call that outlasts timeoutMs fails its attempt', () =>
@@ -84,11 +95,16 @@ describe.for(Object.keys(KINDS))('%s', (name) => {
       expect(warnings).toEqual([expect.stringMatching(/waits for room.*out\/0 is full/)])
     }))
 
-  test.for([{ retryMs: [-1] }, { timeoutMs: 0 }, { deadLetters: 'in' }, { isolation: 'process' }])('refuses %j', (options) =>
-    withTestKit(async (kit) => {
-      const refused = kind.start(kit.walrus, () => {}, options).then(({ ended }) => ended)
-      await expect(kit.until(refused)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: Object.keys(options)[0] })
-    }),
+  test.for([{ retryMs: [-1] }, { timeoutMs: 0 }, { deadLetters: 'in' }, { isolation: 'process' }])(
+    'refuses %j',
+    (options) =>
+      withTestKit(async (kit) => {
+        const refused = kind.start(kit.walrus, () => {}, options).then(({ ended }) => ended)
+        await expect(kit.until(refused)).rejects.toMatchObject({
+          code: 'INVALID_ARGUMENT',
+          field: Object.keys(options)[0],
+        })
+      }),
   )
 })
 
@@ -100,7 +116,11 @@ test('both errors of a disposal reach another thread', () => {
 test('a SuppressedError that contains itself is still shown', () => {
   const error = new SuppressedError(undefined, undefined, 'loop')
   Object.assign(error, { error, suppressed: error })
-  expect([isNonRetryable(error), errorText(error), encodeError(error).message]).toEqual([false, 'SuppressedError: loop', 'loop'])
+  expect([isNonRetryable(error), errorText(error), encodeError(error).message]).toEqual([
+    false,
+    'SuppressedError: loop',
+    'loop',
+  ])
 })
 
 test("a stalled stage's warning names the full buffer and its slowest group", () =>
@@ -116,14 +136,17 @@ test("a stalled stage's warning names the full buffer and its slowest group", ()
     await kit.until(Promise.all([codeOf(consumer.close()), ended]))
   }))
 
-test("a call that hangs is not excused because another handler waits for the buffer that it keeps full", () =>
+test('a call that hangs is not excused because another handler waits for the buffer that it keeps full', () =>
   withTestKit(async (kit) => {
     collectWarnings()
     const out = await kit.walrus.topic<number>('out', { codec: 'json', bufferBytes: 1 })
     await out.createGroup('sink')
     await out.append(-1)
     const sink = out.consumer('sink')
-    void sink.each(({ value }) => (value === -1 ? new Promise(() => {}) : undefined), { timeoutMs: 20_000, deadLetters: 'dead' })
+    void sink.each(({ value }) => (value === -1 ? new Promise(() => {}) : undefined), {
+      timeoutMs: 20_000,
+      deadLetters: 'dead',
+    })
     const input = await fill(kit.walrus, 'in', 5)
     await kit.until(input.consumer('g', { follow: false }).transform(({ value }, tx) => tx.append(out, value)))
     expect(await kit.until(lettersOf(kit.walrus))).toMatchObject([{ value: -1 }])

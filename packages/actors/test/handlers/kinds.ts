@@ -65,7 +65,10 @@ export const BATCH_KINDS: Record<string, Kind> = {
     consumer.transformBatch((records: never, { signal }: BatchContext) => handle(valuesIn(records), signal), options),
   ),
   eachBatch: consumerKind((consumer, handle, options) =>
-    consumer.eachBatch((records: never, { signal }: BatchContext) => handle(valuesIn(records), signal), { waitMs: 0, ...options }),
+    consumer.eachBatch((records: never, { signal }: BatchContext) => handle(valuesIn(records), signal), {
+      waitMs: 0,
+      ...options,
+    }),
   ),
   'eachBatch with positions': consumerKind((consumer, handle, options) => {
     const positions = new Positions()
@@ -77,7 +80,10 @@ export const BATCH_KINDS: Record<string, Kind> = {
   }),
   workBatch: workerKind((queue, handle, options) =>
     queue.workBatch(async (jobs: { input: number }[], { signal }: BatchContext) => {
-      await handle(jobs.map(({ input }) => input), signal)
+      await handle(
+        jobs.map(({ input }) => input),
+        signal,
+      )
     }, options),
   ),
 }
@@ -97,7 +103,9 @@ export const KINDS: Record<string, Kind> = {
     add: consumerKind(async () => {}).add,
     async start(walrus, handle, options) {
       const commands = () => ({ onRecords: async (records: never) => void (await handle(valuesIn(records))) })
-      const entities = await walrus.entities(defineJournaledActor({ initial: 0, apply: (sum) => sum, commands }), { topic: 'e' })
+      const entities = await walrus.entities(defineJournaledActor({ initial: 0, apply: (sum) => sum, commands }), {
+        topic: 'e',
+      })
       const all = { group: 'g', deadLetters: 'dead', retryMs: [], ...options }
       const subscription = await walrus.subscribe(await inputOf(walrus), entities as never, all)
       return { ended: subscription.ended, close: (given) => subscription.stop(given) }
@@ -124,5 +132,6 @@ export function collectAttempts(): Attempt[] {
   return attempts
 }
 
-export const allBut = (count: number, ...missing: number[]): number[] => numbers(count).filter((value) => !missing.includes(value))
+export const allBut = (count: number, ...missing: number[]): number[] =>
+  numbers(count).filter((value) => !missing.includes(value))
 export const sorted = (values: Iterable<number>): number[] => [...values].sort((one, other) => one - other)

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { isLackOfRoom } from '#actors/log/common/disk-room.js'
 import { decodeRefusal, encodeTimeout } from '#actors/log/lanes/outcome.js'
+import { isLackOfRoom } from '#actors/runtime/lack-of-room.js'
 
 test.each([
   [[], 'all nodes answer'],

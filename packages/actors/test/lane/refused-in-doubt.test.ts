@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { isLackOfRoom } from '#actors/log/common/disk-room.js'
 import {
   decodeRefusal,
   encodeRefusal,
@@ -7,6 +6,7 @@ import {
   mayBeStored,
   unsentError,
 } from '#actors/log/lanes/outcome.js'
+import { isLackOfRoom } from '#actors/runtime/lack-of-room.js'
 
 const refused = (code: string): number => encodeRefusedInDoubt(encodeRefusal('write', { code }), 4242)
 

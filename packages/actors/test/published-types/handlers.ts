@@ -9,7 +9,10 @@ export async function modules(walrus: Walrus, url: URL, how: 'each' | 'transform
   await consumer.transform(url, { args: { anything: 1 } })
   await consumer[how]((record) => record.value.length)
   await consumer.transform<ModuleOf<Transform<string>>>(url, { args: { model: 'mini' } })
-  await consumer.transformBatch<ModuleOf<TransformBatch<string>>>(url, { args: { model: 'mini' }, isolation: 'process' })
+  await consumer.transformBatch<ModuleOf<TransformBatch<string>>>(url, {
+    args: { model: 'mini' },
+    isolation: 'process',
+  })
   await consumer.eachBatch<{ default: DeliverBatch<string> }>(url, { args: 1 })
   // @ts-expect-error: a sink's module
   await consumer.transform<ModuleOf<DeliverBatch<string>>>(url)

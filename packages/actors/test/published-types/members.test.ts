@@ -144,7 +144,8 @@ const calls: Record<string, (unset: object) => unknown> = {
   BatchOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).eachBatch(() => {}, unset),
   ThreadOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, unset),
   ModuleOptions: async (unset) => (await logOf().queue(newName())).work(() => {}, unset).close(),
-  TransformBatchOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).transformBatch(() => {}, unset),
+  TransformBatchOptions: async (unset) =>
+    (await topicOf()).consumer('group', { follow: false }).transformBatch(() => {}, unset),
   WorkBatchOptions: async (unset) => (await logOf().queue(newName())).workBatch(() => {}, unset).close(),
   TransactionRecordOptions: async (unset) => {
     const topic = await topicOf()

@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from 'vitest'
 import { defineActor, NonRetryableError, WalrusError, withTestKit } from '#actors/index.js'
-import { isLackOfRoom } from '#actors/log/common/disk-room.js'
+import { isLackOfRoom } from '#actors/runtime/lack-of-room.js'
 import { until } from '../../../core/test/support/waiting.js'
 import { openInlineLog, workerUrl } from '../log/fixture.js'
 import { collectWarnings } from '../transaction/support.js'

@@ -116,12 +116,14 @@ export class BatchStory {
 
   async #add(count: number, badShare: number): Promise<void> {
     const added = Array.from({ length: count }, () => {
-      const fault = this.#random() < badShare ? this.#pick(['throws', 'throws', 'hangs', 'is not retryable'] as const) : undefined
+      const fault =
+        this.#random() < badShare ? this.#pick(['throws', 'throws', 'hangs', 'is not retryable'] as const) : undefined
       // A witness may not overtake its key, so the healthy records at the end have their own.
       const key = `k${badShare === 0 && count === 1 ? -this.#items.length : below(this.#random, this.#options.keys)}`
       return { key, input: this.#items.push({ key, fault, outages: new Set() }) - 1 }
     })
-    if (this.#options.form === 'workBatch') await (await this.#kit.walrus.queue('in')).addAll(added.map(({ input }) => ({ input })))
+    if (this.#options.form === 'workBatch')
+      await (await this.#kit.walrus.queue('in')).addAll(added.map(({ input }) => ({ input })))
     else {
       const topic = await this.#input()
       await Promise.all(added.map(({ key, input }) => topic.append(input, { key })))
@@ -138,7 +140,14 @@ export class BatchStory {
     }
     if (form === 'workBatch') {
       const queue = await walrus.queue<number, undefined>('in')
-      const worker = queue.workBatch((jobs) => this.#call(handler, jobs.map(({ input }) => input)), { ...options, parallel, jobsMax: batchMax })
+      const worker = queue.workBatch(
+        (jobs) =>
+          this.#call(
+            handler,
+            jobs.map(({ input }) => input),
+          ),
+        { ...options, parallel, jobsMax: batchMax },
+      )
       worker.closed.catch(fail)
       return void this.#members.push(worker)
     }
@@ -160,7 +169,11 @@ export class BatchStory {
             },
             { ...options, parallel, recordsMax: batchMax },
           )
-        : consumer.eachBatch(sink, { ...options, recordsMax: batchMax, positions: form === 'positions' ? positions : undefined })
+        : consumer.eachBatch(sink, {
+            ...options,
+            recordsMax: batchMax,
+            positions: form === 'positions' ? positions : undefined,
+          })
     running.catch(fail)
     this.#members.push(consumer)
   }
@@ -194,20 +207,29 @@ export class BatchStory {
     const kit = this.#kit
     const letters = await kit.until(lettersOf(kit.walrus))
     const lettered = new Set(letters.map(({ value }) => value))
-    const stored = form === 'transformBatch' ? await kit.until(valuesOf(await kit.walrus.topic<number>('out'))) : this.#rows
-    assert.deepEqual(sorted(new Set([...stored, ...lettered])), [...this.#items.keys()], 'every record is stored or a dead letter')
-    if (form === 'transformBatch') assert.equal(stored.length + letters.length, this.#items.length, 'each has one outcome')
+    const stored =
+      form === 'transformBatch' ? await kit.until(valuesOf(await kit.walrus.topic<number>('out'))) : this.#rows
+    assert.deepEqual(
+      sorted(new Set([...stored, ...lettered])),
+      [...this.#items.keys()],
+      'every record is stored or a dead letter',
+    )
+    if (form === 'transformBatch')
+      assert.equal(stored.length + letters.length, this.#items.length, 'each has one outcome')
     if (form === 'positions') assert.equal(new Set(stored).size, stored.length, 'each row is stored once')
-    if (form === 'workBatch' && this.#interruptions === 0) assert.equal(stored.length + letters.length, this.#items.length, 'each job runs once')
+    if (form === 'workBatch' && this.#interruptions === 0)
+      assert.equal(stored.length + letters.length, this.#items.length, 'each job runs once')
     if (form !== 'workBatch') this.#checkOrder(stored)
     const healthy = [...lettered].filter((value) => this.#items[value].fault === undefined)
     // An outage that ends for just one witness, and then begins again, looks like a bad record.
     const unexplained = healthy.filter((value) => this.#items[value].outages.size < 2)
-    for (const value of healthy) assert(this.#items[value].outages.size > 0, `healthy record ${value} has failed without an outage`)
+    for (const value of healthy)
+      assert(this.#items[value].outages.size > 0, `healthy record ${value} has failed without an outage`)
     const unexplainedMax = form === 'positions' ? 0 : FEW * this.#exposed.size
     assert(unexplained.length <= unexplainedMax, `outages have made dead letters of ${unexplained}`)
     for (const { value, attempts } of letters)
-      if (this.#items[value].fault !== 'is not retryable') assert.equal(attempts, retryMs.length + 1, `the attempts of ${value}`)
+      if (this.#items[value].fault !== 'is not retryable')
+        assert.equal(attempts, retryMs.length + 1, `the attempts of ${value}`)
     if (lettered.size > healthy.length) this.#note(`${form} has given up a bad record`)
     if (this.#exposed.size > 0 && healthy.length === 0) this.#note(`${form} has outlasted an outage`)
   }
@@ -215,7 +237,8 @@ export class BatchStory {
   /** A sink without positions may repeat records, but a key's last write is its newest. The others never write a key out of order. */
   #checkOrder(stored: number[]): void {
     for (const [key, values] of Map.groupBy(stored, (value) => this.#items[value].key)) {
-      if (this.#options.form === 'eachBatch') assert.equal(values.at(-1), Math.max(...values), `the last write of ${key}`)
+      if (this.#options.form === 'eachBatch')
+        assert.equal(values.at(-1), Math.max(...values), `the last write of ${key}`)
       else assert.deepEqual(values, sorted(values), `the order of ${key}`)
     }
   }

@@ -56,7 +56,9 @@ test('a handler that finds no room is postponed, and uses up no restart', () =>
     const actor = await kit.walrus.spawn(KINDS.plain({ onRecords }), { supervision: { restartsMax: 1 } })
     const subscription = await kit.walrus.subscribe(topic, actor, ONE_BY_ONE)
     expect(await kit.until(Promise.race([topic.caughtUp('g'), subscription.ended]), 3_700_000)).toBeUndefined()
-    expect(new Set(attempts.map(({ attempt, outcome }) => `${attempt} ${outcome}`))).toEqual(new Set(['1 postponed', '1 done']))
+    expect(new Set(attempts.map(({ attempt, outcome }) => `${attempt} ${outcome}`))).toEqual(
+      new Set(['1 postponed', '1 done']),
+    )
     expect([attempts.at(-2)!.delayMs, warnings]).toEqual([10_000, [expect.stringContaining('out/0 is full')]])
   }, QUIET))
 
@@ -69,7 +71,10 @@ test("each record's attempts are published", () =>
     }
     await kit.walrus.subscribe(topic, await kit.walrus.spawn(KINDS.plain({ onRecords })), { group: 'g' })
     await kit.until(topic.caughtUp('g'))
-    const [retried, done] = [{ attempt: 1, outcome: 'retried', delayMs: 20 }, { attempt: 2, outcome: 'done' }]
+    const [retried, done] = [
+      { attempt: 1, outcome: 'retried', delayMs: 20 },
+      { attempt: 2, outcome: 'done' },
+    ]
     expect(attempts).toMatchObject([retried, retried, { ...done, offset: 0 }, { ...done, offset: 1 }])
   }, QUIET))
 

@@ -32,7 +32,10 @@ const OUTAGE_CODES = [3, 5, 6, 7, 8, 10, 11, 13, 14, 26]
 
 function isOutage(error: unknown): boolean {
   const { errcode = 0, message = '' } = (error ?? {}) as { errcode?: number; message?: string }
-  return OUTAGE_CODES.includes(errcode & 0xff) || (errcode > 0 && /^no such (table|column)|has no column named/.test(message))
+  return (
+    OUTAGE_CODES.includes(errcode & 0xff) ||
+    (errcode > 0 && /^no such (table|column)|has no column named/.test(message))
+  )
 }
 
 /**

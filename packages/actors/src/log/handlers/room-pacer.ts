@@ -1,9 +1,9 @@
 // Paces one consumer or worker while the log's disk or a buffer is full. That is no fault of a record or job, and may end at any time.
 
+import { lackOfRoomIn } from '../../runtime/lack-of-room.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
-import { lackOfRoomIn } from '../common/disk-room.js'
 
 /** The pause before a commit is repeated, and the shortest before a call is. */
 const PAUSE_MS_MIN = 1000

@@ -9,7 +9,8 @@ import type { Evidence } from './evidence.js'
 const WARNING_PAUSES_MIN = 4
 
 /** At the 4th and 8th pause, and so on. */
-export const isWarningDue = ({ pauses }: Evidence): boolean => pauses >= WARNING_PAUSES_MIN && (pauses & (pauses - 1)) === 0
+export const isWarningDue = ({ pauses }: Evidence): boolean =>
+  pauses >= WARNING_PAUSES_MIN && (pauses & (pauses - 1)) === 0
 
 /** Returns how long to pause before the next call. */
 export function pauseForOutage(subject: string, evidence: Evidence, error: unknown): number {

@@ -9,7 +9,7 @@
 //   anything else                                                   give up     yes
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import { isLackOfRoom } from '../common/disk-room.js'
+import { isLackOfRoom } from '../../runtime/lack-of-room.js'
 import { summaryOf } from './error-text.js'
 import { RetryFault, type RetryPause } from './handler-options.js'
 import { isNonRetryable } from './non-retryable-error.js'

@@ -1,4 +1,5 @@
 import { isWalrusError } from '@walrus-log/core'
+import { isLackOfRoom } from '../../runtime/lack-of-room.js'
 import { affectedChildren, type FilledSupervision, judge } from '../../runtime/supervision.js'
 import { addressKey } from './address.js'
 import { type Cell, type Child, PRE_RESTART, type RemoteChild, RUNNING, STARTING, SUSPENDED } from './cell.js'
@@ -41,7 +42,7 @@ export class Supervisor {
     const history = child.history ?? []
     const reason = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME' ? error.cause : error
     const isOutage = isWalrusError(reason) && ['NO_QUORUM', 'STORE_UNAVAILABLE'].includes(reason.code)
-    const isDiskFull = isWalrusError(reason) && reason.code === 'DISK_FULL'
+    const isDiskFull = isLackOfRoom(error)
     const isRefusal = child.isLocal && child.extras?.isRefusing === true
     const [nowMs, random] = [services.nowMs(), services.random()]
     const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isDiskFull, isCounted, isRefusal })

@@ -6,9 +6,9 @@
 
 import { assert, type Delivery, type RetryScheduler } from '@walrus-log/core'
 import { withinDeadline } from '../../../runtime/deadline.js'
+import { isLackOfRoom } from '../../../runtime/lack-of-room.js'
 import { performance } from '../../../runtime/timers.js'
 import { areNodesFull } from '../../client/outages.js'
-import { isLackOfRoom } from '../../common/disk-room.js'
 import { closedError } from '../../common/errors.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../../handlers/attempts.js'
 import { errorText } from '../../handlers/error-text.js'
@@ -114,7 +114,10 @@ export class Outcomes {
     const pauseMs = delivery.of.isGone ? () => 0 : options.pauseMs
     const name = (): string => nameOfRecord(parts, delivery.of.partition, delivery.offset)
     const isRefused = options.isSubscription && isNonRetryableAnswer(error)
-    const verdict = isLast || (isRefused && !circumstances.isShutdown) ? GIVE_UP : verdictOf(error, circumstances, { attempt, pauseMs, name })
+    const verdict =
+      isLast || (isRefused && !circumstances.isShutdown)
+        ? GIVE_UP
+        : verdictOf(error, circumstances, { attempt, pauseMs, name })
     if (verdict.kind === 'release') {
       this.#onShutdown(error)
       return this.#release(call)

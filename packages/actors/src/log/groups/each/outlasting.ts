@@ -1,5 +1,5 @@
+import { isLackOfRoom } from '../../../runtime/lack-of-room.js'
 import { retryThroughOutage } from '../../client/outages.js'
-import { isLackOfRoom } from '../../common/disk-room.js'
 import type { RoomPacer } from '../../handlers/room-pacer.js'
 import type { EachParts } from './run.js'
 
