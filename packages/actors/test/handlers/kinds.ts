@@ -2,7 +2,17 @@
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { onTestFinished } from 'vitest'
-import { type Attempt, type BatchContext, defineJournaledActor, type LogRecord, type Walrus } from '#actors/index.js'
+import {
+  type Attempt,
+  type BatchContext,
+  type Consumer,
+  defineJournaledActor,
+  type JobQueue,
+  type LogRecord,
+  type QueueWorker,
+  type Subscriber,
+  type Walrus,
+} from '#actors/index.js'
 import { numbers, recordsOf } from '../transaction/support.js'
 
 /** Gets the values of one call. */
@@ -21,9 +31,9 @@ export interface Kind {
 }
 
 export const inputOf = (walrus: Walrus) => walrus.topic<number>('in', { codec: 'json' })
-const valuesIn = (records: LogRecord<number>[]): number[] => records.map(({ value }) => value)
+const valuesIn = (records: readonly { value: number }[]): number[] => records.map(({ value }) => value)
 
-function consumerKind(run: (consumer: any, handle: Handle, options: any, walrus: Walrus) => Promise<void>): Kind {
+function consumerKind(run: (consumer: Consumer<number>, handle: Handle, options: object) => Promise<void>): Kind {
   return {
     async add(walrus, values) {
       const topic = await inputOf(walrus)
@@ -32,17 +42,17 @@ function consumerKind(run: (consumer: any, handle: Handle, options: any, walrus:
     async start(walrus, handle, { batchMax, ...options } = {}) {
       const consumer = (await inputOf(walrus)).consumer('g')
       const all = { deadLetters: 'dead', ...options, ...(batchMax !== undefined && { recordsMax: batchMax }) }
-      return { ended: run(consumer, handle, all, walrus), close: (given) => consumer.close(given) }
+      return { ended: run(consumer, handle, all), close: (given) => consumer.close(given) }
     },
   }
 }
 
-function workerKind(run: (queue: any, handle: Handle, options: any) => any): Kind {
+function workerKind(run: (queue: JobQueue<number>, handle: Handle, options: object) => QueueWorker): Kind {
   return {
     add: async (walrus, values) => (await walrus.queue('in')).addAll(values.map((input) => ({ input }))),
     async start(walrus, handle, { batchMax, ...options } = {}) {
       const all = { deadLetters: 'dead', ...options, ...(batchMax !== undefined && { jobsMax: batchMax }) }
-      const worker = run(await walrus.queue('in'), handle, all)
+      const worker = run(await walrus.queue<number>('in'), handle, all)
       return { ended: worker.closed, close: (given) => worker.close(given) }
     },
   }
@@ -62,24 +72,24 @@ export class Positions {
 
 export const BATCH_KINDS: Record<string, Kind> = {
   transformBatch: consumerKind((consumer, handle, options) =>
-    consumer.transformBatch((records: never, { signal }: BatchContext) => handle(valuesIn(records), signal), options),
+    consumer.transformBatch((records, { signal }) => handle(valuesIn(records), signal), options),
   ),
   eachBatch: consumerKind((consumer, handle, options) =>
-    consumer.eachBatch((records: never, { signal }: BatchContext) => handle(valuesIn(records), signal), {
+    consumer.eachBatch((records, { signal }) => handle(valuesIn(records), signal), {
       waitMs: 0,
       ...options,
     }),
   ),
   'eachBatch with positions': consumerKind((consumer, handle, options) => {
     const positions = new Positions()
-    const store = async (records: never, context: BatchContext) => {
+    const store = async (records: LogRecord<number>[], context: BatchContext) => {
       await handle(valuesIn(records), context.signal)
       positions.store(context)
     }
     return consumer.eachBatch(store, { waitMs: 0, positions: positions.load, ...options })
   }),
   workBatch: workerKind((queue, handle, options) =>
-    queue.workBatch(async (jobs: { input: number }[], { signal }: BatchContext) => {
+    queue.workBatch(async (jobs, { signal }) => {
       await handle(
         jobs.map(({ input }) => input),
         signal,
@@ -90,22 +100,27 @@ export const BATCH_KINDS: Record<string, Kind> = {
 
 export const KINDS: Record<string, Kind> = {
   each: consumerKind((consumer, handle, options) =>
-    consumer.each(({ value }: LogRecord<number>, { signal }: BatchContext) => handle([value], signal), options),
+    consumer.each(({ value }, { signal }) => handle([value], signal), options),
   ),
   transform: consumerKind((consumer, handle, options) =>
-    consumer.transform(({ value }: LogRecord<number>, { signal }: BatchContext) => handle([value], signal), options),
+    consumer.transform(({ value }, { signal }) => handle([value], signal), options),
   ),
   work: workerKind((queue, handle, options) =>
-    queue.work(async (input: number, { signal }: BatchContext) => void (await handle([input], signal)), options),
+    queue.work(async (input, { signal }) => void (await handle([input], signal)), options),
   ),
   ...BATCH_KINDS,
   'a subscription of entities': {
     add: consumerKind(async () => {}).add,
     async start(walrus, handle, options) {
-      const commands = () => ({ onRecords: async (records: never) => void (await handle(valuesIn(records))) })
-      const entities = await walrus.entities(defineJournaledActor({ initial: 0, apply: (sum) => sum, commands }), {
-        topic: 'e',
+      const commands = () => ({
+        onRecords: async (records: readonly { value: number }[]) => void (await handle(valuesIn(records))),
       })
+      const entities = await walrus.entities(
+        defineJournaledActor<Subscriber<number>, number, number>({ initial: 0, apply: (sum) => sum, commands }),
+        {
+          topic: 'e',
+        },
+      )
       const all = { group: 'g', deadLetters: 'dead', retryMs: [], ...options }
       const subscription = await walrus.subscribe(await inputOf(walrus), entities as never, all)
       return { ended: subscription.ended, close: (given) => subscription.stop(given) }
