@@ -1,5 +1,6 @@
 // The words in which a stage's thread shows its running call. They outlast the thread, until its client slot is used again.
 
+import { closedError } from '../log/common/errors.js'
 import {
   CLIENT_LIFE_AT,
   clientAt,
@@ -12,6 +13,7 @@ import {
   STAGE_RUNNING_AT,
 } from '../runtime/memory/layout.js'
 import type { SharedMemory } from '../runtime/memory/shared-memory.js'
+import { isThreadFenced } from '../runtime/threads/thread-fence.js'
 import type { RunningCall } from './stage-blame.js'
 
 export const NO_PARTITION = -1
@@ -39,7 +41,9 @@ export class StageWords {
 
   // The stage's thread writes without fences. Its parent acts on the words only once they have stood still for a second, or the thread has ended.
 
+  /** Throws in a fenced thread, whose remaining records another thread is handling. */
   begin(partition: number, offset: number, attempt: number, isFirst: boolean): void {
+    if (isThreadFenced()) throw closedError()
     const words = this.#words
     const at = this.#at
     this.#doubles[(at + STAGE_OFFSET_AT) >> 1] = offset

@@ -1,4 +1,5 @@
 import { entryUrl } from '../../runtime/entries.js'
+import { barAddons, newFenceWords } from '../../runtime/threads/thread-fence.js'
 import { TaskPool } from '../pool/task-pool.js'
 import type { ScanPlanRequest, ScanReply, ScanRequest } from './scan-task.js'
 
@@ -11,6 +12,8 @@ export const SCAN_THREADS_MAX = 256
 export class ScanPool {
   readonly module: string
   readonly #pool: TaskPool
+  /** Shared by all threads of the pool. */
+  readonly #fenceWords = newFenceWords()
 
   constructor(module: string) {
     this.module = module
@@ -22,12 +25,13 @@ export class ScanPool {
   }
 
   scan(request: ScanRequest): Promise<ScanReply> {
-    return this.#pool.run(request, { name: 'scan' })
+    return this.#pool.run({ ...request, fenceWords: this.#fenceWords }, { name: 'scan' })
   }
 
-  /** Terminates the threads, even if they are busy. */
+  /** Terminates the threads, even if they are busy. That would abort an addon, so with one, the running calls first finish in the background. */
   async close(): Promise<void> {
-    await this.#pool.destroy()
+    if (barAddons(this.#fenceWords)) await this.#pool.destroy()
+    else void this.#pool.close()
   }
 }
 

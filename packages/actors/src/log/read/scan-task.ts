@@ -23,6 +23,7 @@ import {
   withCode,
 } from '@walrus-log/core'
 import { importDefault } from '../../runtime/threads/module-loader.js'
+import { watchAddons } from '../../runtime/threads/thread-addons.js'
 import { loadFileSystem } from '../common/file-system.js'
 import { segmentReaderOf } from '../pool/segment-readers.js'
 import { KEPT_CONTENT, type WindowContent } from '../pool/window-content.js'
@@ -177,7 +178,8 @@ let spareWindow: ScanWindow | undefined
 type ScanWindow = { region: Region; fills: Int32Array }
 
 /** Runs the map function on one slice. */
-export async function scan(request: ScanRequest): Promise<ScanReply> {
+export async function scan(request: ScanRequest & { fenceWords: Int32Array }): Promise<ScanReply> {
+  watchAddons(request.fenceWords)
   const source = new SliceSource(await loadFileSystem(request.fileSystem), request)
   try {
     const { topic, partition, args, offsetFrom: from, offsetTo: to } = request

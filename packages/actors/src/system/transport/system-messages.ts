@@ -27,7 +27,8 @@ export interface SystemCalls {
  *
  *   a thread -> 0: `ready` once it accepts messages; `release`; `attached` and `detached` from a thread that thread 0 did not
  *     start; `forgotten` in reply to `forget`; `event` if there is a listener
- *   0 -> all: `ended` when a thread is gone; `forget` before its number is reused, to stop using the lanes to and from it
+ *   0 -> all: `fenced` when a thread has been given up, but cannot exit yet; `ended` when a thread is gone; `forget` before its number is
+ *     reused, to stop using the lanes to and from it
  *   0 -> a thread: `stop`, which asks it to exit; `retire`, which asks a bulkhead's thread to send `release` once it has no actors
  */
 export type SystemMessage =
@@ -37,6 +38,7 @@ export type SystemMessage =
   | readonly ['attached', life: number]
   | readonly ['detached', life: number]
   | readonly ['release', thread: number, isNow: boolean]
+  | readonly ['fenced', thread: number, life: number]
   | readonly ['ended', thread: number, life: number, reason: End['reason'], error: Error | undefined]
   | readonly ['forget', thread: number]
   | readonly ['forgotten', thread: number]

@@ -25,6 +25,7 @@ export class GroupLinks<Service> {
     // An attached thread connects when its first consumer joins a group.
     this.#stopTaking = acceptPorts(this.place.log, ({ thread, life }, port) => {
       this.add({ client: thread, life }, (notice) => port.postMessage(notice))
+      port.once('fenced', () => port.close())
       port.once('close', () => void this.remove({ client: thread, life }))
     })
   }
@@ -48,7 +49,7 @@ export class GroupLinks<Service> {
     if (this.has(thread)) this.#links.get(thread.client)!.send(notice)
   }
 
-  /** Called when the thread has exited. */
+  /** Called when the thread has exited, or has been fenced. */
   async remove(thread: ConsumerThread): Promise<void> {
     if (this.has(thread)) this.#links.delete(thread.client)
     if (opened.has(this.place.log)) await this.#onEnded(thread)

@@ -19,12 +19,15 @@ import { freeHeldRuns, watchThreads } from './ended-threads.js'
 export function answerAttachedThreads(client: LogClient, host: LogHost): void {
   const { memory } = client
   const clients = new Map<number, ClientAnswers & { life: number }>()
-  const stopWatching = watchThreads(memory, host.groups.place, (number) => {
-    const answers = clients.get(number)
-    answers?.stop()
-    clients.delete(number)
-    host.threadEnded?.(number)
-    void freeHeldRuns(memory, number, () => answers?.isRunning('fetch') === true)
+  const stopWatching = watchThreads(memory, host.groups.place, {
+    onFenced: (number) => host.threadEnded?.(number),
+    onEnded(number) {
+      const answers = clients.get(number)
+      answers?.stop()
+      clients.delete(number)
+      host.threadEnded?.(number)
+      void freeHeldRuns(memory, number, () => answers?.isRunning('fetch') === true)
+    },
   })
   const taken = (): number[] =>
     Array.from({ length: memory.clientsUsed }, (_, number) => clientAt(number)).filter(
