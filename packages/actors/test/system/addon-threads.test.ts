@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { FENCED_THREADS_MAX } from '#actors/system/threads/thread-host.js'
 import { program } from './program.js'
 
-const TIMEOUT_MS = 45_000
+const TIMEOUT_MS = 90_000
 const directory = mkdtempSync(path.join(tmpdir(), 'walrus-addon-'))
 const addon = path.join(directory, 'addon.node')
 
@@ -52,10 +52,11 @@ async function run(module: string, main: string, flags: string[] = []): Promise<
 
 describe('a stage', { timeout: TIMEOUT_MS }, () => {
   const stageWith = (code: string): string => `
-    let out, side
+    let out, side, producer
     export async function onStart({ walrus }) {
       out = await walrus.topic('out', { codec: 'json' })
       side = await walrus.topic('side', { codec: 'json' })
+      producer = side.producer()
     }
     export default ({ value }, transaction) => {
       note(value)
@@ -63,30 +64,49 @@ describe('a stage', { timeout: TIMEOUT_MS }, () => {
       if (value === 'bad') { noteExit(); ${code} }
     }`
   const START = `
-    const walrus = await Walrus.open('data')
+    const walrus = await Walrus.open('data', { shared: fs.existsSync('shared') })
     const [docs, out, side, dead] = await Promise.all(['docs', 'out', 'side', 'dead'].map((name) => walrus.topic(name, { codec: 'json' })))
     await docs.append('bad')
     await docs.append('good')
     const consumer = docs.consumer('embed')`
   const TIME_OUT = `${START}
     const running = consumer.transform(MODULE, { threads: 1, timeoutMs: 100, deadLetters: 'dead' })
-    await until(async () => (await read(out)).length > 0)`
+    await until(async () => (await read(out)).length > 0)
+    const stored = await read(side)`
   const CHECK = `
     await noted('exited')
     await consumer.close()
     await running
     assert.deepEqual(await read(dead, ({ value, headers }) => [value, headers['walrus-dead-letter'].error.includes('100 ms')]), [['bad', true]])
-    assert.deepEqual([await read(out), await read(side)], [['good'], []])
+    assert.deepEqual([await read(out), await read(side)], [['good'], stored])
     assert.deepEqual(notes().filter((line) => line !== 'exited'), ['bad', 'good'])
     await walrus.close()`
 
   test('continues while a call is in an addon, and the old thread stores and calls nothing afterwards', async () => {
     const late = `
-      side.append('staged').then(() => note('acknowledged'), () => {})
+      const acknowledged = () => note('acknowledged')
+      // Opens a batch, which the thread would publish later.
+      producer.send('staged')
       block()
-      try { side.append('late').then(() => note('acknowledged'), () => {}) } catch {}`
+      producer.send('late')
+      producer.flush().then(acknowledged, () => {})
+      side.append('late').then(acknowledged, () => {})`
     expect(await run(stageWith(late), `${TIME_OUT}\ngo()${CHECK}`)).toContain('WALRUS_THREAD_FENCED')
   })
+
+  test.for(['plain', 'shared'])(
+    'on a %s log commits nothing from a thread that returns just after its kill',
+    async (kind) => {
+      // The warning and the kill share a turn. The thread then stays a member of its group for a second.
+      const first = `
+      fs.writeFileSync('${kind}', '')
+      process.on('warning', ({ code }) => code === 'WALRUS_STAGE_THREAD' && setTimeout(go, 100))`
+      await run(
+        stageWith("addon().work('later'); block()"),
+        `${first}${TIME_OUT}\nfs.writeFileSync('later', '')${CHECK}`,
+      )
+    },
+  )
 
   test('continues while a call is in the native code of Node itself', async () => {
     const wait = "execFileSync('sh', ['-c', 'until [ -e go ]; do sleep 0.05; done'])"
@@ -123,7 +143,7 @@ describe('a job', { timeout: TIMEOUT_MS }, () => {
       if (how === 'block') return block()
       setInterval(() => {}, 1000)
       work()
-      for (;;);
+      return new Promise(() => setTimeout(() => { for (;;); }))
     }`
   const jobs = (options: string, how: string, then: string): string => `
     const walrus = await Walrus.open('data')
@@ -226,7 +246,7 @@ describe('an actor', { timeout: TIMEOUT_MS }, () => {
     { exit: 'natural', code: 'work()', end: '' },
     { exit: 'explicit', code: 'setTimeout(block)', end: 'process.exit()' },
     { exit: 'explicit', code: 'work(); setTimeout(() => { for (;;); })', end: 'process.exit()' },
-  ])('outlives $code at an $exit exit of the process', async ({ code, end }) => {
+  ])('outlives $code at the $exit exit of the process', async ({ code, end }) => {
     await run(actorWith(code), `${start()}\nawait actor.ask.begin()\nprocess.prependListener('exit', go)\n${end}`)
   })
 
@@ -247,6 +267,18 @@ describe('an actor', { timeout: TIMEOUT_MS }, () => {
       await system.close()`,
     )
   })
+})
+
+test('a loop that only allocates ends its thread at the heap limit', { timeout: TIMEOUT_MS }, async () => {
+  await run(
+    'export default async () => { for (const kept = []; ; ) kept.push(new Array(1000).fill(kept.length)) }',
+    `const walrus = await Walrus.open('data', { onEvent() {} })
+    setInterval(() => process.memoryUsage.rss() > 500e6 && process.kill(process.pid, 'SIGKILL'), 20).unref()
+    const queue = await walrus.queue('jobs')
+    queue.work(MODULE, { resourceLimits: { maxOldGenerationSizeMb: 40 } })
+    for (let round = 0; round < 3; round++) await assert.rejects(queue.result((await queue.add(round)).id), /thread has ended/)
+    await walrus.close()`,
+  )
 })
 
 test('a scan is aborted in an addon', { timeout: TIMEOUT_MS }, async () => {

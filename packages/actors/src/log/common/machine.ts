@@ -4,6 +4,7 @@ import { BroadcastChannel } from 'node:worker_threads'
 import type { Clock } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { waitWhile } from '../../runtime/lanes/doorbell.js'
+import { isThreadFenced } from '../../runtime/threads/thread-fence.js'
 import { after, performance, setImmediate } from '../../runtime/timers.js'
 
 /** The clock, randomness and waits that a log's threads use. Simulations pass their own. */
@@ -17,7 +18,7 @@ export interface Machine extends Pick<Clock, 'nowMs' | 'after' | 'random'> {
   warnAtOnce?: ((words: string, code: string) => void) | undefined
 }
 
-/** Messages are cloned, and arrive in order if the other end is open. A channel does not keep its thread alive. */
+/** Messages are cloned, and arrive in order if the other end is open. A channel does not keep its thread alive, and is mute in a fenced one. */
 export interface ThreadChannel {
   post(message: unknown): void
   close(): void
@@ -35,7 +36,10 @@ export const thisMachine: Machine = {
   openChannel(name, onMessage) {
     const channel = inNoContext(() => new BroadcastChannel(name).unref())
     channel.onmessage = (event) => onMessage((event as { data: unknown }).data)
-    return { post: (message) => channel.postMessage(message), close: () => channel.close() }
+    const post = (message: unknown): void => {
+      if (!isThreadFenced()) channel.postMessage(message)
+    }
+    return { post, close: () => channel.close() }
   },
   warnAtOnce(words, code) {
     // With `--no-warnings`, Node has no listener that prints them.

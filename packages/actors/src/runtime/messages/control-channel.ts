@@ -22,6 +22,7 @@ import {
   HOST_CLIENT,
 } from '../memory/layout.js'
 import type { SharedMemory } from '../memory/shared-memory.js'
+import { isThreadFenced } from '../threads/thread-fence.js'
 import { MessageReceiver, MessageSender } from './message-lane.js'
 
 /** The ring size per direction. The two rings are adjacent in one arena run. */
@@ -85,7 +86,10 @@ export function callHost<Table extends CallTable<Table>>(
   onClosed: () => Error,
 ): ControlConnection<Table> {
   const { sender, receiver } = lanesOf(memory, client, 'client')
-  const calls = new Calls<Table>((_to, call) => sender.send(call))
+  // A fenced thread's calls are never answered, as if it had been terminated.
+  const calls = new Calls<Table>((_to, call) => {
+    if (!isThreadFenced()) sender.send(call)
+  })
   /** Set if the log closed while calls were pending. The host may still be answering them. */
   let wasInterrupted = false
   let isClosed = false

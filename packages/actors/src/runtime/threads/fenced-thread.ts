@@ -1,5 +1,6 @@
 // What a thread with an addon does once its parent has fenced it. `thread-fence.ts` has the order of steps.
 
+import { executionAsyncResource } from 'node:async_hooks'
 import { performance, setInterval } from '../timers.js'
 import { watchAddons } from './thread-addons.js'
 import { drainThread, releaseLoop } from './thread-drain.js'
@@ -17,7 +18,7 @@ import { IS_NODE } from './thread-flags.js'
 
 /** Well below the interval at which the parent looks. */
 const PULSE_MS = 25
-const RELEASE_MS = 200
+const RELEASE_MS = 500
 /** How long an interrupt holds the thread for a parent that is busy. The parent then sends another. */
 const HOLD_MS_MAX = 5000
 
@@ -48,12 +49,18 @@ function ignoreErrors(): void {
 /** With `pulse`, holds the thread for the parent, unless its event loop has turned since the parent read that. */
 function interrupt(words: Int32Array, pulse: number | undefined): void {
   ignoreErrors()
-  if (pulse === Atomics.load(words, PULSE_AT) && isUnwound(words)) {
-    // Unwinding skips Node's `finally` blocks, and Node ends the process if it then finds a callback's async ID left over. Its handling of
-    // an uncaught error is the only way to clear those.
-    ;(process as unknown as { _fatalException(error: Error): void })._fatalException(new Error('fenced'))
-  }
+  if (pulse === Atomics.load(words, PULSE_AT) && isUnwound(words)) finishCallback()
   Atomics.store(words, INTERRUPT_AT, INTERRUPT_IDLE)
+}
+
+/** Does the work of Node's `finally` blocks, which unwinding skips. */
+function finishCallback(): void {
+  // A timer that is running would keep the thread for ever.
+  const running: { unref?(): void } = executionAsyncResource()
+  running.unref?.()
+  // Node ends the process if a callback leaves its async ID behind. Only its handling of an uncaught error clears those.
+  const internals = process as unknown as { _fatalException(error: Error): void }
+  internals._fatalException(new Error('the thread was fenced'))
 }
 
 /** Spins, because the interrupted code may itself be in `Atomics.wait`, which cannot nest. */
