@@ -13,7 +13,7 @@ import {
   STAGE_RUNNING_AT,
 } from '../runtime/memory/layout.js'
 import type { SharedMemory } from '../runtime/memory/shared-memory.js'
-import { isThreadFenced } from '../runtime/threads/thread-fence.js'
+import { isThreadFenced } from '../runtime/thread-fence.js'
 import type { RunningCall } from './stage-blame.js'
 
 export const NO_PARTITION = -1

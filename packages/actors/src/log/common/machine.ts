@@ -4,7 +4,7 @@ import { BroadcastChannel } from 'node:worker_threads'
 import type { Clock } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
 import { waitWhile } from '../../runtime/lanes/doorbell.js'
-import { isThreadFenced } from '../../runtime/threads/thread-fence.js'
+import { isThreadFenced } from '../../runtime/thread-fence.js'
 import { after, performance, setImmediate } from '../../runtime/timers.js'
 
 /** The clock, randomness and waits that a log's threads use. Simulations pass their own. */

@@ -1,5 +1,5 @@
 import { entryUrl } from '../../runtime/entries.js'
-import { barAddons, newFenceWords } from '../../runtime/threads/thread-fence.js'
+import { barAddons, newFenceWords } from '../../runtime/thread-fence.js'
 import { TaskPool } from '../pool/task-pool.js'
 import type { ScanPlanRequest, ScanReply, ScanRequest } from './scan-task.js'
 

@@ -22,7 +22,7 @@ import {
   HOST_CLIENT,
 } from '../memory/layout.js'
 import type { SharedMemory } from '../memory/shared-memory.js'
-import { isThreadFenced } from '../threads/thread-fence.js'
+import { isThreadFenced } from '../thread-fence.js'
 import { MessageReceiver, MessageSender } from './message-lane.js'
 
 /** The ring size per direction. The two rings are adjacent in one arena run. */

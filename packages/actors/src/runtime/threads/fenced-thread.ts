@@ -1,9 +1,6 @@
 // What a thread with an addon does once its parent has fenced it. `thread-fence.ts` has the order of steps.
 
 import { executionAsyncResource } from 'node:async_hooks'
-import { performance, setInterval } from '../timers.js'
-import { watchAddons } from './thread-addons.js'
-import { drainThread, releaseLoop } from './thread-drain.js'
 import {
   adoptFenceWords,
   FENCED_AT,
@@ -13,7 +10,10 @@ import {
   INTERRUPT_IDLE,
   INTERRUPT_KEY,
   PULSE_AT,
-} from './thread-fence.js'
+} from '../thread-fence.js'
+import { performance, setInterval } from '../timers.js'
+import { watchAddons } from './thread-addons.js'
+import { drainThread, releaseLoop } from './thread-drain.js'
 import { IS_NODE } from './thread-flags.js'
 
 /** Well below the interval at which the parent looks. */

@@ -2,7 +2,7 @@
 
 import { createRequire } from 'node:module'
 import { WalrusError } from '@walrus-log/core'
-import { ADDON_AT, ADDON_BARRED, ADDON_LOADED, ADDON_NONE } from './thread-fence.js'
+import { ADDON_AT, ADDON_BARRED, ADDON_LOADED, ADDON_NONE } from '../thread-fence.js'
 
 /** The package's own addons, which it calls only synchronously. */
 const OWN_ADDON = /msgpackr-extract|fs-native-extensions|crc32|rolldown/

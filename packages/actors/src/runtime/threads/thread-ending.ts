@@ -2,8 +2,6 @@
 
 import type { Worker } from 'node:worker_threads'
 import { mainRealm } from '@walrus-log/core'
-import { clearInterval, performance, setInterval } from '../timers.js'
-import { ThreadInspector } from './inspector.js'
 import {
   barAddons,
   FENCED_AT,
@@ -16,7 +14,9 @@ import {
   INTERRUPT_UNWINDING,
   newFenceWords,
   PULSE_AT,
-} from './thread-fence.js'
+} from '../thread-fence.js'
+import { clearInterval, performance, setInterval } from '../timers.js'
+import { ThreadInspector } from './inspector.js'
 
 const LOOK_MS = 100
 /** A blocked thread must answer this many interrupts before it is unwound. The first often arrives in a callback that a long native call ends with. */

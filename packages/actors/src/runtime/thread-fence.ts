@@ -1,4 +1,5 @@
-// The words by which a parent ends a thread that runs the application's code. This file is the thread's side, and `thread-ending.ts` the parent's.
+// The words by which a parent ends a thread that runs the application's code. `threads/fenced-thread.ts` is the thread's side, and
+// `threads/thread-ending.ts` the parent's.
 //
 // `worker.terminate()` makes Node refuse an addon's calls, and most addons then abort the process. So only a thread without an addon is
 // terminated. Any other is *fenced*: it can no longer use the log or reach actors, and it exits by itself once that is safe.
