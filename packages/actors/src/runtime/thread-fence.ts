@@ -18,7 +18,7 @@ export const ADDON_LOADED = 1
 export const ADDON_BARRED = 2
 /** Written by the thread. */
 export const PULSE_AT = 2
-/** The parent moves it from IDLE to SENT, and from HOLDING through CLAIMED to UNWINDING. The thread makes all other moves. */
+/** The parent moves it between IDLE and SENT, and from HOLDING through CLAIMED to UNWINDING. The thread makes all other moves. */
 export const INTERRUPT_AT = 3
 export const INTERRUPT_IDLE = 0
 export const INTERRUPT_SENT = 1

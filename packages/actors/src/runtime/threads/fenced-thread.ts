@@ -12,6 +12,7 @@ import {
   PULSE_AT,
 } from '../thread-fence.js'
 import { performance, setInterval } from '../timers.js'
+import { isSearchingHeap } from './inspector.js'
 import { watchAddons } from './thread-addons.js'
 import { drainThread, releaseLoop } from './thread-drain.js'
 import { IS_NODE } from './thread-flags.js'
@@ -29,13 +30,15 @@ export function prepareForFence(words: Int32Array, onFenced: () => void): void {
   watchAddons(words, () => {
     Object.defineProperty(globalThis, Symbol.for(INTERRUPT_KEY), { value: (pulse?: number) => interrupt(words, pulse) })
     void Promise.resolve(Atomics.waitAsync(words, FENCED_AT, 0).value).then(() => {
+      const pulse = (): unknown => Atomics.add(words, PULSE_AT, 1)
+      pulse()
       ignoreErrors()
       onFenced()
-      setInterval(() => Atomics.add(words, PULSE_AT, 1), PULSE_MS).unref()
-      releaseLoop()
+      setInterval(pulse, PULSE_MS).unref()
       // The code that is left behind may start further timers.
       setInterval(releaseLoop, RELEASE_MS).unref()
       drainThread(true)
+      releaseLoop()
     })
   })
 }
@@ -49,6 +52,7 @@ function ignoreErrors(): void {
 /** With `pulse`, holds the thread for the parent, unless its event loop has turned since the parent read that. */
 function interrupt(words: Int32Array, pulse: number | undefined): void {
   ignoreErrors()
+  if (isSearchingHeap()) Atomics.add(words, PULSE_AT, 1)
   if (pulse === Atomics.load(words, PULSE_AT) && isUnwound(words)) finishCallback()
   Atomics.store(words, INTERRUPT_AT, INTERRUPT_IDLE)
 }

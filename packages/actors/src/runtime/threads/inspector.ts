@@ -21,17 +21,20 @@ export class ThreadInspector {
   #sessionId: string | undefined
   #commands = 0
 
-  /** Returns undefined without the inspector. */
-  static open(threadId: number): ThreadInspector | undefined {
+  /** Returns undefined without the inspector. `onIdle` is called when the thread has answered the last command. */
+  static open(threadId: number, onIdle: () => void): ThreadInspector | undefined {
     // Only the main thread knows the workers.
     const session = openSession(true)
-    return session && new ThreadInspector(session, threadId)
+    return session && new ThreadInspector(session, threadId, onIdle)
   }
 
-  private constructor(session: Session, threadId: number) {
+  private constructor(session: Session, threadId: number, onIdle: () => void) {
     this.#session = session
     session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
       if (workerInfo.title.startsWith(`[worker ${threadId}]`)) this.#sessionId = sessionId
+    })
+    session.on('NodeWorker.receivedMessageFromWorker', ({ params }) => {
+      if ((JSON.parse(params.message) as { id?: number }).id === this.#commands) onIdle()
     })
     session.post('NodeWorker.enable', { waitForDebuggerOnStart: false })
   }
@@ -51,6 +54,11 @@ export class ThreadInspector {
   }
 }
 
+let isSearching = false
+
+/** Whether `unrefTimers` is running, which blocks the thread for a while. */
+export const isSearchingHeap = (): boolean => isSearching
+
 /** Unreferences all timers of this thread. Node has no list of them, so this searches the heap. Returns false without the inspector. */
 export function unrefTimers(): boolean {
   const session = openSession(false)
@@ -58,6 +66,7 @@ export function unrefTimers(): boolean {
   // A session of the thread's own answers synchronously.
   const expression = "Object.getPrototypeOf(process.getBuiltinModule('node:timers').setTimeout(() => {}).unref())"
   let isDone = false
+  isSearching = true
   session.post('Runtime.evaluate', { expression }, (_, prototype) =>
     session.post('Runtime.queryObjects', { prototypeObjectId: prototype?.result.objectId ?? '' }, (_, found) => {
       const functionDeclaration = 'function () { for (const timer of this) timer.unref() }'
@@ -67,5 +76,6 @@ export function unrefTimers(): boolean {
     }),
   )
   session.disconnect()
+  isSearching = false
   return isDone
 }

@@ -75,7 +75,9 @@ export class ThreadEnding {
 
   #interrupt(): void {
     const { words } = this
-    this.#inspector ??= ThreadInspector.open(this.#worker.threadId)
+    // An interrupt cannot show its own end if the unwinding that preceded it hits the interrupt instead.
+    const onIdle = (): unknown => Atomics.compareExchange(words, INTERRUPT_AT, INTERRUPT_SENT, INTERRUPT_IDLE)
+    this.#inspector ??= ThreadInspector.open(this.#worker.threadId, onIdle)
     Atomics.store(words, INTERRUPT_AT, INTERRUPT_SENT)
     const probes = this.#probes++
     if (this.#inspector?.isAttached) {
