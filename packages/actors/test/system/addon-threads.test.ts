@@ -123,13 +123,13 @@ describe('a stage', { timeout: TIMEOUT_MS }, () => {
       `${START}
       const running = consumer.transform(MODULE, { threads: 1 })
       await noted('bad')
+      process.prependListener('exit', go)
       await consumer.close({ deadlineMs: 0 })
       await running
       const seen = []
       await docs.consumer('embed', { follow: false }).each(({ value }) => void seen.push(value))
       assert.deepEqual(seen, ['bad', 'good'])
-      await walrus.close()
-      process.prependListener('exit', go)`,
+      await walrus.close()`,
     )
   })
 })

@@ -25,8 +25,7 @@ export class GroupLinks<Service> {
     // An attached thread connects when its first consumer joins a group.
     this.#stopTaking = acceptPorts(this.place.log, ({ thread, life }, port) => {
       this.add({ client: thread, life }, (notice) => port.postMessage(notice))
-      port.once('fenced', () => port.close())
-      port.once('close', () => void this.remove({ client: thread, life }))
+      for (const event of ['fenced', 'close']) port.once(event, () => void this.remove({ client: thread, life }))
     })
   }
 
