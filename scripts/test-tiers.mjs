@@ -102,7 +102,7 @@ export const ENTRIES = {
 export const LONG = [
   ...below('test', 'face released/programs released/rare-files released/released released/services'),
   ...below('scripts/test', 'budgets collections guides package tutorial'),
-  `${ACTORS}/queue/service-simulation`,
+  ...below(ACTORS, 'queue/service-simulation system/addon-threads'),
   ...below(`${CLUSTER}/shared`, 'simulation takeover'),
   'packages/console/test/page',
 ]
