@@ -88,15 +88,15 @@ const SHARED_RUNS = [
  */
 export const START_BUDGETS = {
   import: { threads: 0, syncs: 0, files: 5, kilobytes: 460 },
-  'an actor system': { threads: 0, syncs: 0, files: 10, kilobytes: 655 },
-  'the first append': { threads: 2, syncs: 13, files: 23, kilobytes: 2055 },
-  'the first inline append': { threads: 1, syncs: 13, files: 29, kilobytes: 1865 },
-  'the first job': { threads: 2, syncs: 20, files: 32, kilobytes: 2345 },
-  'a job in each of 3 logs': { threads: 4, syncs: 61, files: 34, kilobytes: 2845 },
-  "a shared log's first job": { threads: 3, syncs: 22, files: 58, kilobytes: 3730 },
-  "a shared log's 15 queues": { threads: 3, syncs: 85, files: 58, kilobytes: 3730 },
-  'walrus --version': { threads: 0, syncs: 0, files: 13, kilobytes: 875 },
-  'walrus topics': { threads: 0, syncs: 0, files: 34, kilobytes: 1980 },
+  'an actor system': { threads: 0, syncs: 0, files: 10, kilobytes: 670 },
+  'the first append': { threads: 2, syncs: 13, files: 23, kilobytes: 2100 },
+  'the first inline append': { threads: 1, syncs: 13, files: 29, kilobytes: 1915 },
+  'the first job': { threads: 2, syncs: 20, files: 31, kilobytes: 2385 },
+  'a job in each of 3 logs': { threads: 4, syncs: 61, files: 33, kilobytes: 2885 },
+  "a shared log's first job": { threads: 3, syncs: 22, files: 59, kilobytes: 3795 },
+  "a shared log's 15 queues": { threads: 3, syncs: 85, files: 59, kilobytes: 3795 },
+  'walrus --version': { threads: 0, syncs: 0, files: 11, kilobytes: 870 },
+  'walrus topics': { threads: 0, syncs: 0, files: 32, kilobytes: 2010 },
 }
 
 /**

@@ -28,6 +28,7 @@ const STARTS = [
   { weight: 20, modules: OPEN },
   { weight: 4, modules: [INDEX, 'actors/system/start-system'] },
   { weight: 2, modules: [...OPEN, QUEUE, 'actors/log/host/remote/shared-host', 'cluster/shared/local-socket'] },
+  { weight: 2, modules: COMMAND },
   ...[
     [ACTOR, INDEX],
     [ACTOR, ...ATTACH, 'actors/system/system-member', 'actors/entities/runner.actor'],
@@ -46,7 +47,6 @@ const STARTS = [
     [ACTOR, 'cluster/controller/raft.actor'],
     [ACTOR, 'cluster/node/threads/data-thread.actor'],
     ['ingest/produce/producer.worker'],
-    COMMAND,
   ].map((modules) => ({ weight: 1, modules })),
 ]
 
