@@ -41,7 +41,7 @@ export const STAGE_RULES = [
   ]),
   inBatches('only their bad records', 'a record that fails alone needs a witness', [
     SPLIT,
-    'if («!isWitnessed»)',
+    "if («finding === 'witness'»)",
     'false',
   ]),
   inBatches('only their bad records', 'the output of a failed call is dropped', [

@@ -1,8 +1,10 @@
 // test/sinks has the kills, outages and races.
 
+import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { expect, onTestFinished, test } from 'vitest'
-import { type BatchContext, type LogRecord, sqliteSink } from '#actors/index.js'
+import { type BatchContext, type LogRecord, NonRetryableError, sqliteSink } from '#actors/index.js'
+import { temporaryDirectory } from '../../../cluster/test/support/temporary.js'
 
 const RECORDS = [{ value: 1 }, { value: 2 }] as LogRecord<number>[]
 
@@ -63,7 +65,21 @@ test('a sink stores nothing if it gets no positions, or if its function returns 
   const late = sqliteSink<number>(db, 'one', (records) => Promise.resolve(write(records)))
   late.positions()
   expect(() => late(RECORDS, moving(null, 'a'))).toThrow(refusal('write'))
-  expect([late.positions(), count()]).toEqual([[], 0])
+  expect([sqliteSink(db, 'one', write).positions(), count()]).toEqual([[], 0])
+  // That ends the sink.
+  expect(late.positions).toThrow(NonRetryableError)
+})
+
+test('a lock of another connection is an outage, so the next call without records fails too', () => {
+  const file = join(temporaryDirectory(), 'db')
+  using db = new DatabaseSync(file)
+  using other = new DatabaseSync(file)
+  const sink = sqliteSink<number>(db, 'one', () => {})
+  sink.positions()
+  other.exec('BEGIN IMMEDIATE')
+  expect(() => sink(RECORDS, moving(null, 'a'))).toThrow('locked')
+  other.exec('COMMIT')
+  expect(() => sink([], moving(null, 'a'))).toThrow('locked')
 })
 
 test('after a failure that no row can cause, the next call without records fails too', () => {

@@ -1,7 +1,7 @@
 // `transformBatch`, `workBatch`, and `eachBatch` with dead letters, in the calling thread.
 
 import { describe, expect, test } from 'vitest'
-import { type LogRecord, NonRetryableError, type TestKit, withTestKit } from '#actors/index.js'
+import { type DeliverBatch, type LogRecord, NonRetryableError, type TestKit, withTestKit } from '#actors/index.js'
 import { codeOf, collectWarnings, fill, numbers, sortedValuesOf, valuesOf } from '../transaction/support.js'
 import { allBut, BATCH_KINDS, inputOf, lettersOf, Positions, sorted } from './kinds.js'
 
@@ -63,15 +63,66 @@ describe.for(Object.keys(BATCH_KINDS))('%s', (name) => {
     expect([sorted(store.stored), await lettered(kit)]).toEqual([numbers(500), []])
   })
 
+  if (name !== 'eachBatch with positions')
+    for (const [periodMs, callMs] of [
+      [200, 1],
+      [200, 30],
+      [200, 70],
+      [1000, 300],
+      [3000, 20],
+    ])
+      inKit(`a limit of one call in ${periodMs} ms fails no record, if calls take ${callMs} ms`, async (kit) => {
+        const stored: number[] = []
+        let freeMs = 0
+        await kind.add(kit.walrus, numbers(600))
+        await kind.start(kit.walrus, async (values) => {
+          const isAdmitted = Date.now() >= freeMs
+          if (isAdmitted) freeMs = Date.now() + periodMs
+          await kit.sleep(callMs)
+          if (!isAdmitted) throw new Error('too many requests')
+          stored.push(...values)
+        })
+        await kit.advance(100 * periodMs)
+        expect([sorted(stored), await lettered(kit)]).toEqual([numbers(600), []])
+      })
+
+  if (name !== 'eachBatch with positions')
+    inKit('a rate limit that answers exactly as a bad record would fails only the first record', async (kit) => {
+      // Every fifth call succeeds, and one of those is the first witness.
+      const store = new Store()
+      await kind.add(kit.walrus, numbers(600))
+      await kind.start(kit.walrus, (values) => {
+        store.isDown = store.calls.length % 5 !== 0
+        store.handle(values)
+      })
+      await kit.advance(60_000)
+      const letters = await lettered(kit)
+      expect(letters.length).toBeLessThanOrEqual(1)
+      expect(sorted(store.stored)).toEqual(allBut(600, ...letters))
+    })
+
+  inKit('a close does not go on splitting a batch', async (kit) => {
+    const calls: number[] = []
+    await kind.add(kit.walrus, numbers(50))
+    const running = await kind.start(kit.walrus, (values) =>
+      slowly(kit, calls, values.length).then(() => Promise.reject(new Error('down'))),
+    )
+    await kit.advance(10)
+    await kit.until(Promise.all([running.close({ deadlineMs: 60_000 }), running.ended]))
+    expect([calls, await lettered(kit)]).toEqual([[50], []])
+  })
+
   inKit('a long run of bad records holds up no healthy one for good', async (kit) => {
     const bad = numbers(30).map((at) => 20 + at)
     const store = new Store(...bad)
     await kind.add(kit.walrus, numbers(200))
     await kind.start(kit.walrus, store.handle)
     await kit.advance(600_000)
-    await kind.add(kit.walrus, [200])
-    await kit.advance(600_000)
-    expect([sorted(store.stored), await lettered(kit)]).toEqual([allBut(201, ...bad), bad])
+    for (const value of [200, 201, 202]) {
+      await kind.add(kit.walrus, [value])
+      await kit.advance(60_000)
+    }
+    expect([sorted(store.stored), await lettered(kit)]).toEqual([allBut(203, ...bad), bad])
   })
 
   inKit('many bad records use up their retries, although no healthy one is left', async (kit) => {
@@ -222,6 +273,13 @@ describe('workBatch', () => {
       expect(calls).toBe(1)
     })
 
+  inKit('gives no job the result of another if it sorts its array', async (kit) => {
+    const queue = await kit.walrus.queue<number, number>('q')
+    await queue.addAll(numbers(3).map((input) => ({ input, id: `j${input}` })))
+    queue.workBatch((jobs) => jobs.sort((one, other) => other.input - one.input).map(({ input }) => input))
+    await expect(kit.until(queue.result('j0'))).rejects.toThrow('has changed its array of jobs')
+  })
+
   inKit('a cancelled job leaves its batch running, and the last one aborts it', async (kit) => {
     const queue = await kit.walrus.queue('q')
     await queue.addAll(numbers(2).map((input) => ({ input, id: `j${input}` })))
@@ -306,6 +364,79 @@ describe('eachBatch', () => {
     await kit.until(input.consumer('g', ONCE).eachBatch(handle, { deadLetters: 'dead' }))
     expect([store.stored, await lettered(kit)]).toEqual([[1, 0, 1], []])
   })
+
+  inKit('a witness is not blamed for failing because it has overtaken its own key', async (kit) => {
+    const input = await inputOf(kit.walrus)
+    for (const value of numbers(10)) await input.append(value, { key: `row ${value >> 1}` })
+    for (const downCalls of numbers(14)) {
+      const store = new Store()
+      const handle = (records: LogRecord<number>[]) => {
+        const values = valuesIn(records)
+        store.isDown = store.calls.length < downCalls
+        const isEarly = values.some((value) => value % 2 === 1 && ![...store.stored, ...values].includes(value - 1))
+        if (isEarly && !store.isDown) throw new NonRetryableError('no such row')
+        store.handle(values)
+      }
+      await kit.until(input.consumer(`g${downCalls}`, ONCE).eachBatch(handle, { deadLetters: 'dead', retryMs: [1, 1] }))
+      expect([sorted([...new Set(store.stored)]), await lettered(kit)]).toEqual([numbers(10), []])
+    }
+  })
+
+  inKit('an outage costs no attempt when each takes the group over', async (kit) => {
+    const input = await fill(kit.walrus, 'in', 10)
+    const sink = input.consumer('g')
+    void sink.eachBatch(() => Promise.reject(new Error('down')), { deadLetters: 'dead', waitMs: 0 })
+    await kit.advance(3000)
+    await kit.until(sink.close())
+    const attempts: number[] = []
+    await kit.until(input.consumer('g', ONCE).each((_, { attempt }) => void attempts.push(attempt)))
+    expect(attempts).toEqual(Array(10).fill(1))
+  })
+
+  inKit('a failure of positions after a bad record is outlasted', async (kit) => {
+    const [input, positions, stored] = [await fill(kit.walrus, 'in', 10), new Positions(), [] as number[]]
+    let refusals = 0
+    const handle: DeliverBatch<number> = (records, context) => {
+      if (valuesIn(records).includes(3) && ++refusals) throw new NonRetryableError('bad')
+      positions.store(context)
+      stored.push(...valuesIn(records))
+    }
+    const load = () =>
+      refusals === 1 ? Promise.reject(new Error('reset')).finally(() => refusals++) : positions.load()
+    await kit.until(input.consumer('g', ONCE).eachBatch(handle, { deadLetters: 'dead', positions: load }))
+    expect([stored, await lettered(kit)]).toEqual([allBut(10, 3), [3]])
+  })
+
+  inKit('a close during the pause between dead letters repeats none', async (kit) => {
+    const [input, positions] = [await fill(kit.walrus, 'in', 100), new Positions()]
+    const handle: DeliverBatch<number> = (records, context) => {
+      if (records.length > 0) throw new Error('bad')
+      positions.store(context)
+    }
+    for (const _ of numbers(3)) {
+      const sink = input.consumer('g')
+      void sink.eachBatch(handle, { deadLetters: 'dead', positions: positions.load, waitMs: 0 })
+      await kit.advance(50)
+      await kit.until(sink.close())
+    }
+    expect(await lettered(kit)).toEqual(numbers(9))
+  })
+
+  inKit(
+    "ready waits for the sink's positions, so caughtUp does not trust the cursors of a lost database",
+    async (kit) => {
+      const [input, positions, stored] = [await fill(kit.walrus, 'in', 5), new Positions(), [] as number[]]
+      await kit.until(input.consumer('g', ONCE).eachBatch(() => {}))
+      const handle: DeliverBatch<number> = (records, context) => {
+        positions.store(context)
+        stored.push(...valuesIn(records))
+      }
+      const sink = input.consumer('g')
+      void sink.eachBatch(Object.assign(handle, { positions: () => kit.sleep(100).then(positions.load) }))
+      await kit.until(sink.ready().then(() => input.caughtUp('g')))
+      expect(stored).toEqual(numbers(5))
+    },
+  )
 
   for (const hasPositions of [false, true])
     inKit(

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { until } from '../../../core/test/support/waiting.js'
 import { errorOf } from '../log/fixture.js'
 import { notingProgram } from '../system/noting-program.js'
-import { numbers, sortedValuesOf } from '../transaction/support.js'
+import { collectWarnings, numbers, sortedValuesOf } from '../transaction/support.js'
 import { buildAddon, ISOLATED, isAlive, lettersOf, NATIVE, ONCE, OUT, open } from './support.js'
 
 test('a segfault, a leak, an exit and an uncaught error each fail one record, whose output is dropped', async () => {
@@ -39,13 +39,14 @@ test('a hang in native code ends at the time limit, and so does its process', as
     1,
   )
   buildAddon(url)
-  const consumer = topic.consumer('g')
+  const [consumer, warnings] = [topic.consumer('g'), collectWarnings()]
   const running = consumer.each(url, { ...ISOLATED, timeoutMs: 1000, deadLetters: 'dead' })
   await until(() => consumer.stats().deadLetters === 1)
   expect([await lettersOf(walrus), notes().map(isAlive)]).toEqual([
     { 0: expect.stringContaining('HANDLER_TIMEOUT') },
     [false],
   ])
+  expect(warnings).toContainEqual(expect.stringContaining('replaces a process'))
   await Promise.all([consumer.close(), running])
 })
 

@@ -41,6 +41,7 @@ test('what a child process cannot do is refused', async () => {
   const each = (options: object) => topic.consumer('g', ONCE).each(url, { ...ISOLATED, ...options })
   await expectRefusal(each({ args: new SharedArrayBuffer(8) }), 'INVALID_ARGUMENT', { field: 'args' })
   await expectRefusal(each({ resourceLimits: { stackSizeMb: 8 } }), 'INVALID_ARGUMENT')
+  await expectRefusal(each({ memoryBytesMax: 512 }), 'INVALID_ARGUMENT', { field: 'memoryBytesMax' })
   await expectRefusal(each({ parallel: 101 }), 'INVALID_ARGUMENT', { field: 'parallel' })
   await expectRefusal(topic.consumer('g').eachBatch(url, { ...ISOLATED, bytesMax: 2 ** 30 }), 'INVALID_ARGUMENT', {
     field: 'bytesMax',
@@ -96,11 +97,33 @@ test('idle processes end down to those that are kept, after their exit listeners
   expect(notes().map(isAlive)).toEqual([false, false, false])
 })
 
+test('what a child has written to a full pipe survives the close', async () => {
+  const job = `export const onStop = () => console.log('x'.repeat(900_000))
+    export default () => 'done'`
+  const output = await outputOf(program({ 'main.js': RUN_JOB, 'job.js': job })('main.js'))
+  expect(output.length).toBe('done\n'.length + 900_000)
+})
+
+test('a child that gets SIGTERM before it can ignore it is started again', async () => {
+  const url = program({
+    'main.js': RUN_JOB,
+    'job.js': `export default () => 'done'`,
+    'preload.js': `import fs from 'node:fs'
+      const mark = import.meta.dirname + '/signalled'
+      if (process.env.WALRUS_HANDLER_PROCESS && !fs.existsSync(mark)) {
+        fs.writeFileSync(mark, '')
+        process.kill(process.pid)
+      }`,
+  })
+  expect(await outputOf(url('main.js'), ['--import', url('preload.js').href])).toBe('done')
+  expect(fs.existsSync(url('signalled'))).toBe(true)
+})
+
 test('the test kit runs a module in its own thread', async () => {
   const url = program({ 'job.js': 'export default () => process.pid' })('job.js')
   await withTestKit(async ({ walrus }) => {
     const queue = await walrus.queue('jobs')
-    await using _worker = queue.work(url, { ...ISOLATED, memoryBytesMax: 1 })
+    await using _worker = queue.work(url, { ...ISOLATED, memoryBytesMax: 2 ** 24 })
     expect(await queue.result((await queue.add(1)).id)).toBe(process.pid)
   })
 })

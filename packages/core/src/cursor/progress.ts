@@ -148,8 +148,9 @@ export class ConsumerProgress {
   handleBefore(partition: number, offset: number | undefined, retries: number[]): void {
     const position = this.#position(partition)
     const { handled, next, marks = NO_MARKS } = position
-    position.handled = offset ?? next
-    assert(handled <= position.handled && position.handled <= next, 'handled only rises, up to next')
+    // A trim may have moved the position past records of the batch.
+    position.handled = Math.max(offset ?? next, handled)
+    assert(position.handled <= next, 'handled <= next')
     if (retries.length + marks.retries.length === 0) return
     position.marks = { ...marks, retries }
     position.begun = NO_OFFSET

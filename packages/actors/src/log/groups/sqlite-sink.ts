@@ -1,6 +1,7 @@
 // A handler for `eachBatch` that stores each batch and its positions in one SQLite transaction. It uses only what any handler gets.
 
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
+import { NonRetryableError } from '../handlers/non-retryable-error.js'
 import type { LogRecord } from '../read/batch.js'
 import type { BatchContext, DeliverBatch } from './each/batch-options.js'
 
@@ -19,7 +20,7 @@ export interface SqliteDatabase {
 
 /** A handler for `eachBatch`, made by `sqliteSink`. */
 export type SqliteSink<Value> = DeliverBatch<Value> & {
-  /** Loads the stored positions. Pass it as the option `positions`, unless the handler is a module's default export. */
+  /** Loads the stored positions. It is the default of the option `positions`. */
   readonly positions: () => string[]
 }
 
@@ -27,6 +28,7 @@ const CREATE = `CREATE TABLE IF NOT EXISTS walrus_positions (
   sink TEXT NOT NULL, part INTEGER NOT NULL, position TEXT NOT NULL, PRIMARY KEY (sink, part))`
 const SELECT = 'SELECT part, position FROM walrus_positions WHERE sink = ?'
 const REPLACE = 'REPLACE INTO walrus_positions VALUES (?, ?, ?)'
+const SYNCHRONOUS = 'a synchronous function, because the transaction ends when it returns'
 /** SQLite's primary result codes that no row can cause: PERM, BUSY, LOCKED, NOMEM, READONLY, IOERR, CORRUPT, FULL, CANTOPEN and NOTADB. */
 const OUTAGE_CODES = [3, 5, 6, 7, 8, 10, 11, 13, 14, 26]
 
@@ -62,7 +64,8 @@ export function sqliteSink<Value = unknown>(
   if (typeof database?.isTransaction !== 'boolean')
     throw invalidOption('database', 'a DatabaseSync of node:sqlite', database)
   if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a string that is not empty', name)
-  if (typeof write !== 'function' || write.constructor.name === 'AsyncFunction') throw notSynchronous(write)
+  if (typeof write !== 'function' || write.constructor.name === 'AsyncFunction')
+    throw invalidOption('write', SYNCHRONOUS, write)
 
   const load = (): Map<number, string> => {
     // The database may be set to return arrays and BigInts.
@@ -86,34 +89,40 @@ export function sqliteSink<Value = unknown>(
   }
 
   let outage: unknown
+  /** `positions` throws this too, which ends the sink before a record is blamed. */
+  let misuse: Error | undefined
   const store: DeliverBatch<Value> = (records, context) => {
     const last = outage
     outage = undefined
     // A call without records asks whether the database works. A position would still fit where a row has not, and the row would be blamed.
     if (records.length === 0 && last !== undefined) throw last
-    // With the write lock taken first, no other connection can move a position between the comparison and the commit.
-    database.exec('BEGIN IMMEDIATE')
+    const wasOpen = database.isTransaction
     try {
+      // With the write lock taken first, no other connection can move a position between the comparison and the commit.
+      database.exec('BEGIN IMMEDIATE')
       move(context)
       const returned: unknown = records.length > 0 && write(records)
-      if (returned instanceof Promise) throw notSynchronous(write)
+      if (returned instanceof Promise) {
+        misuse = new WalrusError('INVALID_ARGUMENT', `write has returned a promise; it must be ${SYNCHRONOUS}`, {
+          field: 'write',
+        })
+        throw misuse
+      }
       database.exec('COMMIT')
     } catch (error) {
       if (isOutage(error)) outage = error
       throw error
     } finally {
       // SQLite itself rolls back after some errors.
-      if (database.isTransaction) database.exec('ROLLBACK')
+      if (database.isTransaction && !wasOpen) database.exec('ROLLBACK')
     }
   }
 
   const positions = (): string[] => {
+    if (misuse !== undefined) throw new NonRetryableError(misuse.message, { cause: misuse })
     // Not earlier, because a failure here is retried, and the database may be locked.
     database.exec(CREATE)
     return [...load().values()]
   }
   return Object.assign(store, { positions })
 }
-
-const notSynchronous = (write: unknown): WalrusError =>
-  invalidOption('write', 'a synchronous function, because the transaction ends when it returns', write)

@@ -176,8 +176,10 @@ export class Batcher<Item extends BatchItem, Result = never> {
       // A thread that never yields would seem blocked.
       await nextTurn()
       split.drop((item) => !this.#entries.has(item))
-      if (split.isDone) break
+      // A handler that is closing finishes its calls, but does not search for a bad record.
+      if (split.isDone || this.#engine.isEnding()) break
     }
+    for (const item of split.unresolved) this.#reject(item, new Outage(0, split.error))
     this.#running--
     if (this.#waiting.size > 0 && !this.#isGathering) void this.#gather()
   }
@@ -219,8 +221,10 @@ export class Batcher<Item extends BatchItem, Result = never> {
     // The engine then offers other items, one of which may succeed.
     const pauseMs = pauseForOutage(this.#engine.subject, this.#evidence, error)
     this.#pausedUntilMs = performance.now() + pauseMs
-    this.#size = 1
-    this.#reject(split.head[0], new Outage(DOUBT_PAUSES * pauseMs, split.error))
+    if (this.#evidence.isOutage) {
+      this.#size = 1
+      this.#reject(split.head[0], new Outage(DOUBT_PAUSES * pauseMs, split.error))
+    }
     const outage = new Outage(pauseMs, error)
     for (const item of [...split.unresolved, ...this.#waiting]) this.#reject(item, outage)
   }

@@ -5,6 +5,9 @@ import { type HeapLimits, heapLimits } from '../../runtime/heap-limits.js'
 import * as z from '../../runtime/schema.js'
 import { invalid } from './handler-options.js'
 
+/** Node itself needs more, so a smaller number was meant as megabytes. */
+const MEMORY_BYTES_MIN = 2 ** 24
+
 /** Options of a handler that is a module. */
 export type ModuleOptions<Args = unknown> = {
   /** Copied to each thread or process like an actor's message, for the module's `onStart`. Default: undefined. */
@@ -41,7 +44,7 @@ export const moduleFields = () => ({
   args: z.optional(z.unknown()),
   resourceLimits: z.optional(heapLimits()),
   isolation: z.optional(z.enum(['thread', 'process'])),
-  memoryBytesMax: z.optional(z.whole(1)),
+  memoryBytesMax: z.optional(z.whole(MEMORY_BYTES_MIN)),
 })
 
 const NAMES = ['threads', 'args', 'resourceLimits', 'isolation', 'memoryBytesMax']
@@ -59,7 +62,10 @@ export function withoutModuleOptions(options: object): object {
   const others: Record<string, unknown> = { ...options }
   for (const name of NAMES) {
     if (others[name] !== undefined)
-      throw invalid(name, `${name} is only for a module, and a function runs in this thread; pass the module's URL`)
+      throw invalid(
+        name,
+        `${name} is only for a module; instead of a function or a path, pass new URL('./handler.js', import.meta.url)`,
+      )
     delete others[name]
   }
   return others

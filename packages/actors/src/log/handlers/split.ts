@@ -1,7 +1,7 @@
 // Finds the bad records of a batch that has failed, for `eachBatch`, `transformBatch` and `workBatch`. Pure, and nothing of it is stored.
 //
 // A part that fails is divided, and its first piece runs next. A record that fails alone may be bad, or the database may be down. So another
-// record, the *witness*, runs next, and the failure counts only if the witness succeeds and the record then fails again. If there is no witness
+// record, the *witness*, runs next, and the failure counts only if the witness succeeds and the record then fails again (`evidence.ts`). If there is no witness
 // to be had, the failure counts only while few records are failing, because there is then no backlog to protect.
 //
 // Invariants:
@@ -167,21 +167,29 @@ export class Split<Item> {
     this.#witness = undefined
     if (!isWitness) this.error = error
     if (isWhole) return 'counts'
-    if (items.length === 0) return 'outage'
+    const isFlaky = evidence.failed() && !isNonRetryable(error) && !hasCode(error, 'HANDLER_CRASHED')
+    if (items.length === 0 || isFlaky) return 'outage'
     if (items.length > 1) return this.#divide(hasCode(error, 'HANDLER_CRASHED', 'HANDLER_TIMEOUT') ? COSTLY_PARTS : 2)
     const [item, id] = [items[0], idOf(items[0])]
-    if (isNonRetryable(error)) {
+    // A witness may have failed only because it has overtaken its own key.
+    if (isNonRetryable(error) && !(isWitness && this.#hasOvertaken(item))) {
       if (isWitness) this.isolate(item)
       this.error = error
       evidence.counted(id, true)
       return 'counts'
     }
-    const isWitnessed = !isWitness && evidence.isWitnessed(id)
-    evidence.failedAlone(id, isRetry(item))
-    if (!isWitnessed) return this.#seekWitness()
+    if (isWitness) evidence.witnessFailed(id, isRetry(item), idOf(this.head[0]))
+    const finding = isWitness ? 'witness' : evidence.failedAlone(id, isRetry(item))
+    if (finding === 'witness') return this.#seekWitness()
+    if (finding === 'repeat') return 'call'
     // An empty call may succeed while every record fails, as after a broken deploy.
     evidence.counted(id, !hasEmptyWitness)
     return 'counts'
+  }
+
+  #hasOvertaken(item: Item): boolean {
+    const { follows } = this.#rules
+    return follows !== undefined && this.unresolved.some((other) => follows(item, other))
   }
 
   #divide(count: number): SplitStep {
@@ -211,8 +219,11 @@ export class Split<Item> {
       this.#hasSought = false
       return 'outage'
     }
-    const unrelated = follows === undefined ? untried : untried.filter((item) => !follows(item, first))
-    this.#witness = [spread([unrelated, untried, others].find(({ length }) => length > 0)!, evidence.witnesses++)]
+    const fresh = untried.filter((item) => !evidence.isDoubted(idOf(item)))
+    const unrelated = follows === undefined ? fresh : fresh.filter((item) => !follows(item, first))
+    this.#witness = [
+      spread([unrelated, fresh, untried, others].find(({ length }) => length > 0)!, evidence.witnesses++),
+    ]
     this.#hasSought = true
     return 'call'
   }

@@ -22,12 +22,16 @@ export async function callWorkBatch(
     attempt,
     input: decodeValue(codec, input),
   }))
-  const results: unknown = await handle(jobs, context as WorkBatchContext)
+  const given = [...jobs]
+  const results: unknown = await handle(given, context as WorkBatchContext)
   if (results === undefined) return undefined
-  if (Array.isArray(results) && results.length === encoded.length)
+  const isComplete = Array.isArray(results) && results.length === encoded.length
+  if (isComplete && jobs.every((job, at) => job === given[at]))
     return Array.from(results, (result) => encodeResult(codec, result))
   // The work is done, so splitting the batch would only repeat it.
   const got = Array.isArray(results) ? `an array of ${results.length}` : shown(results)
-  const message = `the handler has finished a batch of ${encoded.length}, but has returned ${got}; return an array with a result for each job, or nothing`
+  const message = isComplete
+    ? 'the handler has changed its array of jobs, so its results cannot be matched with them; change a copy, and return the results in the original order'
+    : `the handler has finished a batch of ${encoded.length}, but has returned ${got}; return an array with a result for each job, or nothing`
   return Array<Error>(encoded.length).fill(new WalrusError('INVALID_ARGUMENT', message))
 }

@@ -50,7 +50,7 @@ let current: RemoteCall | undefined
 /** Resolves once this process can no longer outlive its parent. */
 function startWatchdog(): Promise<unknown> {
   const data: WatchdogData = { memoryBytesMax: Number(process.argv[2]), begun }
-  const watchdog = startThread(entryUrl('process-watchdog'), { name: 'walrus watchdog', data })
+  const watchdog = startThread(entryUrl('process-watchdog'), { name: 'watchdog', data })
   void watchdog.ended.then(({ error }) => {
     parent.tell('failing', encodeError(error))
     end()
@@ -132,6 +132,10 @@ async function transform(
   }
 }
 
+/** Writes to a pipe may be pending. The parent limits the wait. */
+const drained = (stream: NodeJS.WriteStream): Promise<unknown> =>
+  new Promise((resolve) => (stream.writableLength === 0 ? resolve(undefined) : stream.write('', resolve)))
+
 const sendable = (result: Uint8Array | null | Error): SentResult =>
   isError(result) ? { error: encodeError(result) } : result
 
@@ -201,7 +205,7 @@ const calls: Handlers<ChildCalls> = {
   abort: (reason) => current?.abort(decodeThrown(reason)),
   async stop() {
     const problem = await module.stop()
-    await flushSpans().catch(() => {})
+    await Promise.all([flushSpans().catch(() => {}), ...[process.stdout, process.stderr].map(drained)])
     // The module's listeners may flush a file. The signal then skips the destructors of addons, which may hang or abort.
     setImmediate(() => process.once('exit', end).exit())
     return problem

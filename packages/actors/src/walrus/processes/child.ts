@@ -26,9 +26,11 @@ export class Ended {
   readonly how: string
   /** The uncaught error, if there was one. */
   readonly cause: unknown
+  readonly signal: string | null
 
-  constructor(how: string, cause: unknown) {
+  constructor(how: string, cause: unknown, signal: string | null) {
     this.how = how
+    this.signal = signal
     this.cause = cause
   }
 }
@@ -70,7 +72,11 @@ export class Child {
         after(GRACE_MS, () => [pipe, this.#lifeline].map((stream) => stream.destroy()))
       })
       child.once('close', (code, signal) => {
-        const ended = new Ended(this.#why || (signal ? `it got ${signal}` : `it exited with ${code}`), this.#cause)
+        const ended = new Ended(
+          this.#why || (signal ? `it got ${signal}` : `it exited with ${code}`),
+          this.#cause,
+          signal,
+        )
         this.isEnding = true
         this.channel.close(ended)
         resolve(ended)

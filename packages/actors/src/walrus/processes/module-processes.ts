@@ -79,7 +79,7 @@ export class ModuleProcesses {
     await unlessAborted(this.#closing.signal, Promise.all(starts))
   }
 
-  async #load(): Promise<Child> {
+  async #load(isRepeated = false): Promise<Child> {
     const { url, walrus } = this.#spec
     let child: Child | undefined
     try {
@@ -96,6 +96,9 @@ export class ModuleProcesses {
     } catch (error) {
       child?.kill()
       await child?.ended
+      // A service manager has signalled every process, before this one could ignore that.
+      const isSignalled = error instanceof Ended && (error.signal === 'SIGTERM' || error.signal === 'SIGINT')
+      if (isSignalled && !isRepeated && !this.#closing.signal.aborted) return this.#load(true)
       if (error instanceof Ended)
         throw spawnFailed(url, `its process ended while it was loading: ${error.how}`, error.cause)
       if (child !== undefined) throw error
@@ -175,11 +178,15 @@ export class ModuleProcesses {
     let isRunning = true
     let aborted: { reason: unknown } | undefined
     let forgetSignal: (() => void) | undefined
+    const kill = (): void => {
+      if (!this.#closing.signal.aborted) this.#warn('replaces a process: its call was aborted, and has not returned')
+      child.kill()
+    }
     const abort = (reason: unknown): void => {
       if (aborted !== undefined || !isRunning) return
       aborted = { reason }
       child.channel.tell('abort', encodeError(reason))
-      timers.push(after(GRACE_MS, () => child.kill()))
+      timers.push(after(GRACE_MS, kill))
     }
     const watch = (): void => {
       const { signal } = caller

@@ -106,7 +106,7 @@ export class SinkBatch {
   showIn(progress: ConsumerProgress, partitions: readonly number[]): void {
     const ranges = rangesOf(this.records)
     const retries = new Map<number, number[]>()
-    const tries = Math.max(this.failuresOf(this.active[0]), 1)
+    const tries = this.failuresOf(this.active[0])
     const dueAt = this.isRetrying ? this.#dueAt : 0
     for (const { partition, offset } of this.isRetrying ? this.active : [])
       retries.getOrInsertComputed(partition, () => []).push(offset, tries, dueAt)

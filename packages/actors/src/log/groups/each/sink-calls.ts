@@ -60,6 +60,7 @@ export class SinkCalls {
   readonly #subject: string
   #letters: DeadLetters | undefined
   #startedMs = 0
+  #hasDelayedLetter = false
   #hasWarnedOfPositions = false
 
   constructor(run: SinkRun, deliver: DeliverBatch<unknown>) {
@@ -249,9 +250,9 @@ export class SinkCalls {
       this.#startedMs = startedMs
     }
     if (this.isInterrupted || this.#isExcused(error, part)) return
+    if (this.#letters === undefined) return this.#failedWhole(error)
     // Neither a sink that cannot be read nor a call without records says anything about a record.
-    if (this.#letters === undefined || unloaded !== undefined || batch.lettered !== undefined)
-      return this.#failedWhole(error)
+    if (unloaded !== undefined || batch.lettered !== undefined) return this.#failedWhole(unloaded?.error ?? error)
     const { split } = batch
     const { session, use } = this.#run.parts
     if (part.length === 1)
@@ -326,10 +327,20 @@ export class SinkCalls {
       return this.#wait(records, verdict.delayMs, 'retried', error)
     }
     const fault = verdict.kind === 'give up' ? verdict.fault : undefined
-    if (fault === undefined && this.#letters !== undefined) return this.deadLetter(records[0], error)
+    if (fault === undefined && this.#letters !== undefined) return this.#letterOrDelay(records[0], error)
     this.#publish(records, 'failed', error)
     this.#noteFailure(records[0])
     throw fault?.isInvalid ? fault.error : this.#lastError(name(), attempt, records, error)
+  }
+
+  /** An empty call may succeed while every record fails, as after a broken deploy. Each letter then follows a pause, and another attempt. */
+  async #letterOrDelay(record: LogRecord, error: unknown): Promise<void> {
+    const isDoubtful = this.#sink !== undefined && this.#evidence.isOutage && !isNonRetryable(error)
+    this.#hasDelayedLetter = isDoubtful && !this.#hasDelayedLetter
+    if (!this.#hasDelayedLetter) return this.deadLetter(record, error)
+    this.#wait([record], this.#evidence.nextPauseMs(), 'postponed')
+    const words = `${this.#subject} makes a dead letter of every record, last for ${summaryOf(error)}, because its calls without records succeed; if the records are healthy, fix the cause and redrive them`
+    if (isWarningDue(this.#evidence)) emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
   }
 
   /** The record must be its partition's first unresolved one if the sink has positions. */
@@ -346,12 +357,7 @@ export class SinkCalls {
     this.totals.deadLetters++
     batch.lettered = record
     batch.dueMs = 0
-    if (this.#sink === undefined) return this.#passLetter()
-    // An empty call may succeed while every record fails, as after a broken deploy. Such letters then come ever more slowly.
-    if (!this.#evidence.isOutage || isNonRetryable(error)) return
-    batch.dueMs = performance.now() + this.#evidence.nextPauseMs()
-    const words = `${this.#subject} makes a dead letter of every record, last for ${summaryOf(error)}, because its calls without records succeed; if the records are healthy, fix the cause and redrive them`
-    if (isWarningDue(this.#evidence)) emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
+    if (this.#sink === undefined) await this.#passLetter()
   }
 
   #passLetter(): Promise<void> {
