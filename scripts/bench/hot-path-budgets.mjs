@@ -33,7 +33,7 @@ export const ONE_THREAD_BUDGETS = {
   },
   read: { calls: 16.5, bytes: 230, promises: 0.01, lookups: 0.01, clockReads: 0.01, messages: 0.01, fileCalls: 0.01 },
   each: { calls: 80, bytes: 1240, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
-  ask: { calls: 254, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
+  ask: { calls: 258, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
   subscription: {
     calls: 453,
     bytes: 9000,
@@ -65,13 +65,13 @@ export const PROCESS_BUDGETS = {
   'shared-rest': { socketMessages: 8, threadMessages: 7, timers: 23, syncs: 0 },
   'queue-job': { socketMessages: 5, threadMessages: 10, syncs: 3, poolTasks: 0 },
   'shared-ask': { socketMessages: 11, threadMessages: 6, syncs: 2, poolTasks: 0 },
-  'shared-ask-burst': { calls: 474 },
+  'shared-ask-burst': { calls: 482 },
   'cluster-append': { socketMessages: 6, threadMessages: 2, syncs: 3, poolTasks: 0 },
   'cluster-read': { socketMessages: 8, threadMessages: 6, syncs: 3, poolTasks: 0 },
   'cluster-append-burst': { calls: 59.2 },
   'cluster-read-burst': { calls: 11.5 },
   'cluster-ask': { socketMessages: 20, threadMessages: 12, syncs: 6, poolTasks: 0 },
-  'cluster-ask-burst': { calls: 473 },
+  'cluster-ask-burst': { calls: 482 },
 }
 
 /** These workloads share one run, and so one log. Asks come last, because the periodic work of entities would add to the others. */

@@ -172,7 +172,7 @@ test.for([1, 100])(
           if (value === 1) throw new NonRetryableError('never')
           if (value === 2) throw new Error('not yet')
           if (value === 3 && Date.now() < freedMs)
-            throw new NonRetryableError('no room', { cause: new WalrusError('DISK_FULL', 'full') })
+            throw new Error('no room', { cause: new WalrusError('DISK_FULL', 'full') })
           return persist(value)
         }
         const options = { recordsMax, retryMs: [10, 10], deadLetters: 'dead' }

@@ -152,7 +152,7 @@ const REFUSED: Record<string, Call> = {
     call: ({ consumer }, value) => consumer.seek('start', { partition: value }),
     accepts: [...OMITTED, '0'],
   },
-  'partitionOfKey(key)': { call: (_fixture, value) => partitionOfKey(value, 4), accepts: BYTES },
+  'partitionOfKey(key)': { call: (_fixture, value) => partitionOfKey(value, 4), accepts: [...TEXTS, ...BYTES] },
   'partitionOfKey(partitions)': { call: (_fixture, value) => partitionOfKey(new Uint8Array(), value) },
   'appendBatch(values)': { call: ({ producers }, value) => producers.utf8.appendBatch(value) },
   ...recordCalls(),

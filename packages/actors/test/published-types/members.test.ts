@@ -144,6 +144,9 @@ const calls: Record<string, (unset: object) => unknown> = {
   BatchOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).eachBatch(() => {}, unset),
   ThreadOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, unset),
   ModuleOptions: async (unset) => (await logOf().queue(newName())).work(() => {}, unset).close(),
+  'Consumer.each(options)': (unset) => calls.ThreadOptions(unset),
+  'Consumer.transformBatch(options)': (unset) => calls.TransformBatchOptions(unset),
+  LogCloseOptions: async (unset) => (await Walrus.open(temporaryDirectory())).close(unset),
   TransformBatchOptions: async (unset) =>
     (await topicOf()).consumer('group', { follow: false }).transformBatch(() => {}, unset),
   WorkBatchOptions: async (unset) => (await logOf().queue(newName())).workBatch(() => {}, unset).close(),

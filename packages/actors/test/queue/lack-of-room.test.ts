@@ -46,11 +46,12 @@ test("an actor's lack of room postpones the job that has asked it, with a warnin
     queue.work(() => ++starts && writer.ask.write(), { retryMs })
     await queue.add(null, { id: 'job' })
     await advance(5 * MINUTE_MS)
-    expect(starts).toBeLessThan(25)
+    // Pauses of 1, 1, 2, 4 and 8 s, and then of 10 s.
+    expect(starts).toBe(34)
     isFull = false
     expect(await until(queue.result('job'), MINUTE_MS)).toBe('stored')
     expect([(await queue.get('job'))?.attempts, retryMs.mock.calls]).toEqual([1, []])
-    expect(warnings.filter((warning) => /a worker of queue jobs postpones/.test(warning))).toHaveLength(1)
+    expect(warnings.filter((warning) => /a worker of queue jobs waits for room/.test(warning))).toHaveLength(1)
   }))
 
 test("a lack of room in a job's thread postpones the job", async () => {
