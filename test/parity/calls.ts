@@ -60,10 +60,10 @@ export async function setScene(walrus: Walrus, name: string) {
   await topic.schedule(-1, { id: 'once', afterMs: DAY_MS })
   await dead.schedule(-2, { id: 'daily', everyMs: DAY_MS })
   await entities.get('a').ask.add()
-  const [consumer, worker, stage, batcher] = ['reader', 'worker', 'stage', 'batcher'].map((group) =>
-    topic.consumer(group, { follow: false }),
+  const [consumer, worker, stage, batchStage, batcher] = ['reader', 'worker', 'stage', 'batchStage', 'batcher'].map(
+    (group) => topic.consumer(group, { follow: false }),
   )
-  await Promise.all([consumer.lag(), worker.lag(), stage.lag(), batcher.lag()])
+  await Promise.all([consumer.lag(), worker.lag(), stage.lag(), batchStage.lag(), batcher.lag()])
   const actor = await walrus.spawn(sink, { name })
   const subscription = await walrus.subscribe(`${name}.counters`, actor, { group: 'watcher', from: 'end' })
   const stored = await walrus.storedEntities(entities.topic)
@@ -76,7 +76,20 @@ export async function setScene(walrus: Walrus, name: string) {
   runner.closed.catch(() => {})
   await queue.result('done')
   runner.parallel = 0
-  const parts = { producer, consumer, worker, stage, batcher, entities, stored, actor, subscription, queue, runner }
+  const parts = {
+    producer,
+    consumer,
+    worker,
+    stage,
+    batchStage,
+    batcher,
+    entities,
+    stored,
+    actor,
+    subscription,
+    queue,
+    runner,
+  }
   return { walrus, name, topic, dead, ...parts }
 }
 
@@ -127,6 +140,7 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'Consumer.each': ({ worker }) => worker.each(() => {}),
   'Consumer.stats': ({ worker }) => worker.stats(),
   'Consumer.transform': ({ stage }) => stage.transform(() => {}),
+  'Consumer.transformBatch': ({ batchStage }) => batchStage.transformBatch(() => {}),
   'Consumer.eachBatch': ({ batcher }) => batcher.eachBatch(() => {}),
 
   'Topic.createGroup': ({ topic }, options) => topic.createGroup('created', options),
@@ -165,6 +179,7 @@ export const CALLS: Record<string, (scene: Scene, options: CallOptions) => unkno
   'QueueWorker.ready': ({ runner }, options) => runner.ready(options),
   'QueueWorker.parallel': ({ runner }) => runner.parallel,
   'QueueWorker.close': ({ runner }, options) => runner.close(options),
+  'JobQueue.workBatch': ({ queue }) => queue.workBatch(() => {}).close(),
   'JobQueue.work': ({ queue }) => queue.work((input) => input).close(),
   'JobQueue.pause': ({ queue }, options) => queue.pause(options),
   'JobQueue.add': ({ queue }, options) => queue.add(3, { ...options, id: 'new' }),

@@ -8,6 +8,7 @@ const NOT_COMPARED: Record<string, string> = {
   'opens or is another kind of log': 'ingest withTestKit TestKit TestLog TestAppend TestProbe ProbeMessage TestSystem',
   'serves the compared calls over a network; features.test.ts covers the listener of a shared log':
     'listenKafka KafkaListener listenConsole ConsoleServer consoleHandler consoleFetchHandler',
+  "asks its parent's log to make the compared calls": 'ProcessWalrus',
   'calls searchTopic for each topic': 'findKey',
   'shows what `inspect` returns': 'actorMetrics observeActors Inspectable',
   'uses no log':

@@ -1,5 +1,6 @@
 // A handler for `eachBatch` that stores each batch and its positions in one SQLite transaction. It uses only what any handler gets.
 
+import { types } from 'node:util'
 import { invalidOption, shown, WalrusError } from '@walrus-log/core'
 import { NonRetryableError } from '../handlers/non-retryable-error.js'
 import type { LogRecord } from '../read/batch.js'
@@ -102,7 +103,7 @@ export function sqliteSink<Value = unknown>(
       database.exec('BEGIN IMMEDIATE')
       move(context)
       const returned: unknown = records.length > 0 && write(records)
-      if (returned instanceof Promise) {
+      if (types.isPromise(returned)) {
         misuse = new WalrusError('INVALID_ARGUMENT', `write has returned a promise; it must be ${SYNCHRONOUS}`, {
           field: 'write',
         })
