@@ -6,6 +6,7 @@ import { foundIn, rule } from './world-rule.mjs'
 const inSinks = (name, ...places) => ({ ...rule(`sinks: ${name}`, ...places), story: 'sinks' })
 const inStage = foundIn('@actors/simulation/stage', 'stages: ')
 const inBatches = foundIn('@actors/simulation/batches', 'batches: ')
+const inHandlers = foundIn('@actors/handlers/batches', 'batches: ')
 const inDeliveries = foundIn('@core/cursor/deliveries', 'stages: ')
 
 const CALLS = 'log/groups/each/sink-calls'
@@ -49,7 +50,7 @@ export const STAGE_RULES = [
     '«OpenTransaction.clear(item.transaction)»',
     'undefined',
   ]),
-  inBatches('only their bad records', 'a witness that has overtaken its key runs again', [
+  inHandlers('overtaken its own key runs again', 'a witness that has overtaken its key runs again', [
     SPLIT,
     '«follows(early, item)»',
     'false',

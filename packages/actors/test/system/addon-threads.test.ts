@@ -269,7 +269,9 @@ describe('an actor', { timeout: TIMEOUT_MS }, () => {
   })
 })
 
-test('a loop that only allocates ends its thread at the heap limit', { timeout: TIMEOUT_MS }, async () => {
+test('with --no-maglev-osr, a loop that only allocates ends its thread at the heap limit', {
+  timeout: TIMEOUT_MS,
+}, async () => {
   await run(
     'export default async () => { for (const kept = []; ; ) kept.push(new Array(1000).fill(kept.length)) }',
     `const walrus = await Walrus.open('data', { onEvent() {} })
@@ -278,6 +280,7 @@ test('a loop that only allocates ends its thread at the heap limit', { timeout: 
     queue.work(MODULE, { resourceLimits: { maxOldGenerationSizeMb: 40 } })
     for (let round = 0; round < 3; round++) await assert.rejects(queue.result((await queue.add(round)).id), /thread has ended/)
     await walrus.close()`,
+    ['--no-maglev-osr'],
   )
 })
 

@@ -17,7 +17,6 @@ import {
 } from '../thread-fence.js'
 import { clearInterval, performance, setInterval } from '../timers.js'
 import { ThreadInspector } from './inspector.js'
-import { IS_NODE } from './thread-flags.js'
 
 const LOOK_MS = 100
 /** A blocked thread must answer this many interrupts before it is unwound. The first often arrives in a callback that a long native call ends with. */
@@ -118,12 +117,4 @@ export class ThreadEnding {
     }
     for (const thread of running) thread.#inspector?.close()
   }
-}
-
-/**
- * Node ends a thread at its heap limit by an interrupt, and lets the heap grow until then. A loop that Maglev has compiled while it was running
- * may not look for interrupts before it has allocated gigabytes. Without that, TurboFan compiles the loop a little later. The flag is the process's.
- */
-export function enforceHeapLimits(): void {
-  if (IS_NODE) process.getBuiltinModule('node:v8').setFlagsFromString('--no-maglev-osr')
 }
