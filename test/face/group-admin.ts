@@ -38,7 +38,11 @@ export function groupAdminTests(host: Host): void {
       members: 0,
       partitions: [0, 1].map((partition) => ({ partition, from: 5, to: 0, lag: 5 })),
     }
-    expect(await topic.resetGroup('g', { to: 'start', dryRun: true })).toEqual({ ...plan, dryRun: true })
+    expect(await topic.resetGroup('g', { to: 'start', dryRun: true })).toEqual({
+      ...plan,
+      dryRun: true,
+      effect: { again: 10, skipped: 0, isExact: true },
+    })
     expect(await drain(topic)).toEqual([])
     expect(await topic.resetGroup('g', { to: 'start' })).toEqual({ ...plan, dryRun: false })
     expect(await drain(topic)).toEqual(numbers(0, 10))

@@ -93,7 +93,12 @@ async function besideApplication(keys: DocumentedKeys): Promise<void> {
   await run('topic delete spare', 'topic create spare', 'delete spare')
   await run('group list', 'group describe orders invoicing', 'group in-flight mails mailer')
   await run('group retry mails mailer --partition 0 --offset 1', 'group fail mails mailer --partition 0 --offset 0')
-  await run('group pause lossy late', 'group resume lossy late', 'group reset lossy late --to 2026-01-01')
+  await run(
+    'group pause lossy late',
+    'group resume lossy late',
+    'group reset lossy late --to 2026-01-01',
+    'group reset lossy late --to start --dry-run',
+  )
   await run('group delete lossy late', 'dead-letters orders.dead')
   await run('redrive orders.dead --dry-run', 'discard orders.dead --all --dry-run')
   const prices = await log.topic('prices', { codec: 'json', cleanup: 'compact' })

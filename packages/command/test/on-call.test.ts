@@ -326,6 +326,27 @@ test('walrus console holds no lock, and runs its actions in whichever process ha
   expect(await command.ended).toMatchObject({ code: 0, stderr: '' })
 })
 
+test('walrus console tells an application that does not answer from one that has gone', { tags: 'deep' }, async () => {
+  const { walrus: log, dir } = await openLog()
+  const noteFile = path.join(log.directory, '.console')
+  const own = await listenConsole(log)
+  const note = JSON.parse(readFileSync(noteFile, 'utf8'))
+  await own.close()
+  const silent = createServer(() => {})
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => silent.close().closeAllConnections())
+  const command = startWalrus(['console', '--dir', dir, '--json'])
+  await expect.poll(() => command.output.stdout).toContain('\n')
+  const silentPidAt = async (port: number) => {
+    writeFileSync(noteFile, JSON.stringify({ ...note, url: `http://127.0.0.1:${port}/x/` }))
+    return (await call(JSON.parse(command.output.stdout).url, 'overview')).result.silentPid
+  }
+  expect(await silentPidAt((silent.address() as AddressInfo).port)).toBe(process.pid)
+  expect(await silentPidAt(await reservePort())).toBeUndefined()
+  command.child.kill('SIGINT')
+  await command.ended
+})
+
 test('walrus read accepts filters and --to, and does not truncate records when its output is a pipe', async () => {
   const { walrus: log, dir } = await openLog()
   const producer = (await log.topic('t', { codec: 'json' })).producer()

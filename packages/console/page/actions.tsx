@@ -3,7 +3,7 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { changes, type Loaded, settings } from './calls.js'
-import { Await, Failure } from './parts.js'
+import { Await, Failure, Text } from './parts.js'
 
 export interface Plan {
   effect: ComponentChildren
@@ -16,7 +16,7 @@ interface ActionProps {
   /** The dialog's other button, for an action that "Cancel" could be taken to confirm. */
   dismissLabel?: string
   title: string
-  /** The topic to refresh after the action. */
+  /** The topic that the dialog names, and that is refreshed after the action. */
   topic: string
   isDestructive?: boolean
   isPrimary?: boolean
@@ -49,15 +49,21 @@ export function Confirmation(): JSX.Element {
   const [done, setDone] = useState('')
   useEffect(() => {
     const open = async (event: Event): Promise<void> => {
-      const action = (event as CustomEvent<ActionProps>).detail
+      const action = { ...(event as CustomEvent<ActionProps>).detail }
       opened.current = action
       setState({ action })
       dialog.current!.showModal()
       const planned = await (async () => ({ value: await action.plan() }))().catch((error) => ({ error }))
       if (opened.current === action) setState({ action, ...planned })
     }
+    // The question was about the view that has gone.
+    const close = (): void => dialog.current!.close()
     requests.addEventListener('open', open)
-    return () => requests.removeEventListener('open', open)
+    addEventListener('hashchange', close)
+    return () => {
+      requests.removeEventListener('open', open)
+      removeEventListener('hashchange', close)
+    }
   }, [])
   useEffect(() => {
     const timer = setTimeout(() => setDone(''), DONE_MS)
@@ -66,23 +72,29 @@ export function Confirmation(): JSX.Element {
   const { action, value: plan, isRunning, failure } = state
   const confirm = async (): Promise<void> => {
     setState({ ...state, isRunning: true, failure: undefined })
+    // The action goes on if its dialog is closed.
+    const isShown = (): boolean => opened.current === action && dialog.current!.open
     try {
       setDone(await plan!.run!())
-      dialog.current!.close()
+      if (isShown()) dialog.current!.close()
     } catch (error) {
-      setState({ ...state, failure: error as Error })
+      if (isShown()) setState({ ...state, failure: error as Error })
+      else setDone(`${action!.label} has failed: ${(error as Error).message}`)
     }
     changes.dispatchEvent(new CustomEvent('change', { detail: action!.topic }))
   }
   return (
     <>
-      <dialog ref={dialog} aria-labelledby="question" onCancel={(event) => isRunning && event.preventDefault()}>
+      <dialog ref={dialog} aria-labelledby="question">
+        <p class="kind">
+          <Text text={action?.topic ?? ''} />
+        </p>
         <h2 id="question">{action?.title}</h2>
         <Await of={state}>{({ effect }) => <div class="effect">{effect}</div>}</Await>
         <Failure error={failure} />
         <footer>
-          <button type="button" autofocus disabled={isRunning} onClick={() => dialog.current!.close()}>
-            {action?.dismissLabel ?? 'Cancel'}
+          <button type="button" autofocus onClick={() => dialog.current!.close()}>
+            {isRunning ? 'Hide' : (action?.dismissLabel ?? 'Cancel')}
           </button>
           <button
             type="button"

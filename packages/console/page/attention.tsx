@@ -1,6 +1,7 @@
 // The list of problems that need attention, most urgent first.
 
 import type { JSX } from 'preact'
+import { type Bottleneck, bottlenecksOf, isFull, waitOf } from './backpressure.js'
 import { count, counted, duration, preciseDuration, shortId } from './format.js'
 import type { Backlog, GroupSummary, Live, Overview, TopicSummary } from './live.js'
 import { Icon, type IconName, Text } from './parts.js'
@@ -12,6 +13,8 @@ export interface Concern {
   title: string
   detail: string
   link: string
+  /** How many records or jobs it concerns, if it is known. Orders the concerns of one tone. */
+  size?: number
 }
 
 /** A group or a store that lags by more than this is listed. */
@@ -30,9 +33,20 @@ export const ownerName = ({ member }: Pick<Backlog['owners'][number], 'member'>)
   member === undefined ? 'no process' : `process ${member.pid ?? '?'} on ${member.host ?? '?'}`
 
 export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
+  const bottlenecks = bottlenecksOf(overview.topics)
+  const isExplained = (topic: string, group: string): boolean =>
+    waitOf(bottlenecks, topic, group) !== undefined ||
+    bottlenecks.some((each) => each.stages.length > 0 && each.topic === topic && each.group === group)
   const concerns = [
     ...ofCluster(cluster),
-    ...overview.topics.flatMap((topic) => [...ofTopic(topic, overview.knowsMembers)]),
+    ...bottlenecks.map((bottleneck) => ofBottleneck(bottleneck, overview)),
+    ...overview.topics.flatMap((topic) => [
+      ...ofTopic(topic),
+      ...(topic.groups ?? []).flatMap((group) => [
+        ...ofGroupFaults(topic.name, group),
+        ...(isExplained(topic.name, group.group) ? [] : ofGroupDelays(topic.name, group, overview.knowsMembers)),
+      ]),
+    ]),
   ]
   const lagSeconds = overview.store?.lagSeconds ?? 0
   if (lagSeconds > LATE_SECONDS) {
@@ -48,17 +62,47 @@ export function concernsOf(overview: Overview, cluster: Live['cluster']['value']
   // A blocked process is found in each of its groups and queues.
   const isFirst = ({ title }: Concern, at: number): boolean =>
     !title.includes(' is blocked') || concerns.findIndex((other) => other.title === title) === at
-  return concerns.filter(isFirst).toSorted((one, other) => Number(one.tone !== 'bad') - Number(other.tone !== 'bad'))
+  // What has no size concerns a whole node, process or chain of stages.
+  const sizeOf = ({ size = Number.MAX_SAFE_INTEGER }: Concern): number => size
+  return concerns
+    .filter(isFirst)
+    .toSorted((one, other) => Number(one.tone !== 'bad') - Number(other.tone !== 'bad') || sizeOf(other) - sizeOf(one))
 }
 
 /** Whether the topic or one of its groups is in the list of problems. */
-export const needsAttention = (topic: TopicSummary): boolean => !ofTopic(topic, false).next().done
+export const needsAttention = (topic: TopicSummary): boolean =>
+  isFull(topic) || !ofTopic(topic).next().done || (topic.groups ?? []).some(groupNeedsAttention)
 
 /** 2 if the topic has an urgent problem, 1 if it has another, and otherwise 0. */
 export const urgencyOf = (topic: TopicSummary): number =>
-  [...ofTopic(topic, false)].reduce((most, { tone }) => Math.max(most, tone === 'bad' ? 2 : 1), 0)
+  [...ofTopic(topic)].some(({ tone }) => tone === 'bad') ? 2 : Number(needsAttention(topic))
 
-export const groupNeedsAttention = (group: GroupSummary): boolean => !ofGroup('', group, false).next().done
+export const groupNeedsAttention = (group: GroupSummary): boolean =>
+  !ofGroupFaults('', group).next().done || !ofGroupDelays('', group, false).next().done
+
+/** One concern for a chain of full buffers, and for the delays of the groups in it. */
+function ofBottleneck({ topic, group, buffers, stages }: Bottleneck, { topics, knowsMembers }: Overview): Concern {
+  const link = group === null ? href('details', { topic }) : href('group', { topic, group })
+  if (stages.length === 0) {
+    const detail = `Appends are refused or wait, ${group === null ? 'and no group reads it' : `until ${group} catches up`}.`
+    return { tone: 'warning', icon: 'pause', title: `${topic} is full`, detail, link }
+  }
+  const summary = topics.find(({ name }) => name === topic)!.groups?.find((each) => each.group === group)
+  // A rate needs two samples.
+  const isStill = summary === undefined || summary.isPaused || summary.rate === 0
+  const state = summary?.isPaused ? 'is paused' : isStill ? 'has stalled' : 'is behind'
+  const title = `${group === null ? `${topic} has no reader` : `${group} ${state}`}, and holds up ${counted(stages.length, 'stage')}`
+  const sentences = [
+    ...Array.from(
+      summary === undefined || summary.isPaused ? [] : ofGroupDelays(topic, summary, knowsMembers),
+      ({ title }) => title,
+    ),
+    ...(knowsMembers && summary?.members === 0 ? ['It has no members'] : []),
+    `Waiting: ${stages.map(({ group }) => group).join(', ')}`,
+    `Full: ${buffers.join(', ')}`,
+  ]
+  return { tone: isStill ? 'bad' : 'warning', icon: 'pause', title, detail: `${sentences.join('. ')}.`, link }
+}
 
 function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
   if (!cluster) return
@@ -80,10 +124,8 @@ function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
     }
 }
 
-function* ofTopic(
-  { name: topic, letters, reminders, backlog, queue, buffer, groups = [], error }: TopicSummary,
-  knowsMembers: boolean,
-): Generator<Concern> {
+/** Leaves out its groups, and a full buffer. */
+function* ofTopic({ name: topic, letters, reminders, backlog, queue, error }: TopicSummary): Generator<Concern> {
   if (error !== undefined)
     yield {
       tone: 'bad',
@@ -100,6 +142,7 @@ function* ofTopic(
       title,
       detail: letters.errors[0]?.example ?? '',
       link: href('letters', { topic }),
+      size: letters.pending,
     }
   }
   const link = href('entities', { topic })
@@ -108,12 +151,12 @@ function* ofTopic(
     const title = `${counted(backlog.messages, 'message')} waiting for the entities of ${topic}`
     const owners = backlog.owners.map((owner) => `${count(owner.messages)} assigned to ${ownerName(owner)}`)
     const detail = `For up to ${duration(backlog.seconds)}: ${owners.join(', ')}.`
-    yield { tone: 'bad', icon: 'group', title, detail, link }
+    yield { tone: 'bad', icon: 'group', title, detail, link, size: backlog.messages }
   }
   if (reminders?.failing) {
     const { key, name, error = 'no error was stored' } = reminders.example!
     const title = `${counted(reminders.failing, 'failing reminder')} in ${topic}`
-    yield { tone: 'bad', icon: 'clock', title, detail: `${error} (${name} of ${key})`, link }
+    yield { tone: 'bad', icon: 'clock', title, detail: `${error} (${name} of ${key})`, link, size: reminders.failing }
   }
   if (reminders?.overdue) {
     const title = `${counted(reminders.overdue, 'overdue reminder')} in ${topic}`
@@ -123,20 +166,10 @@ function* ofTopic(
       title,
       detail: 'No process runs these entities, or it cannot keep up.',
       link,
-    }
-  }
-  if (buffer !== undefined && buffer.fill >= 1) {
-    const { slowestGroup: group } = buffer
-    yield {
-      tone: 'warning',
-      icon: 'pause',
-      title: `${topic} is full`,
-      detail: `Appends are refused or wait, ${group === null ? 'and no group reads it' : `until ${group} catches up`}.`,
-      link: group === null ? href('details', { topic }) : href('group', { topic, group }),
+      size: reminders.overdue,
     }
   }
   if (queue !== undefined) yield* ofQueue(queue)
-  for (const group of groups) yield* ofGroup(topic, group, knowsMembers)
 }
 
 /** What a full index means. */
@@ -148,16 +181,15 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
     counts,
     waitingSeconds,
     isPaused,
-    isFull,
     workers,
     oldestRunning: oldest,
     usualSeconds,
     lastHour,
   } = summary
-  const common = { tone: 'warning', icon: 'queue', link: href('queue', { topic }) } as const
+  const common = { tone: 'warning', icon: 'queue', link: href('queue', { topic }), size: counts.waiting } as const
   const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
   const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
-  if (isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
+  if (summary.isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
   if (isPaused) yield { ...common, icon: 'pause', title: `${topic} is paused`, detail }
   else if (workers?.length === 0 && waitingSeconds > STALLED_SECONDS)
     yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
@@ -190,6 +222,7 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
       title: `Most attempts of ${topic} fail`,
       detail: `In the last hour, ${count(lastHour.retried)} were retried, and ${counted(lastHour.done, 'job')} done.`,
       link: href('queue', { topic, state: 'delayed' }),
+      size: counts.delayed,
     }
   if (counts.failed > 0)
     yield {
@@ -197,6 +230,7 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
       title: `${counted(counts.failed, 'failed job')} in ${topic}`,
       detail: 'See them by error, and retry them.',
       link: href('queue', { topic, state: 'failed' }),
+      size: counts.failed,
     }
 }
 
@@ -230,18 +264,29 @@ function ofRunning(
   }
 }
 
-function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
+function* ofGroupFaults(topic: string, { group, blocked, hasNewDrops, dropped = 0 }: GroupSummary): Generator<Concern> {
+  const link = href('group', { topic, group })
+  if (blocked) yield ofBlocked(blocked, `It consumes ${topic} for ${group}`, link)
+  if (hasNewDrops) {
+    const detail = `Retention or a trim removed records of ${topic} before the group had handled them.`
+    yield {
+      tone: 'bad',
+      icon: 'group',
+      title: `${group} has lost ${counted(dropped, 'record')}`,
+      detail,
+      link,
+      size: dropped,
+    }
+  }
+}
+
+/** What a full buffer could also cause. */
+function* ofGroupDelays(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
   const { group, lag, lagSeconds = 0, isPaused, members, retrying, running } = summary
   const isHeld = running !== undefined && (running.isAlone || running.seconds > LATE_SECONDS)
-  const common = { tone: 'warning', link: href('group', { topic, group }) } as const
+  const common = { tone: 'warning', link: href('group', { topic, group }), size: lag } as const
   const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
-  if (summary.blocked) yield ofBlocked(summary.blocked, `It consumes ${topic} for ${group}`, common.link)
-  if (summary.hasNewDrops) {
-    const title = `${group} has lost ${counted(summary.dropped!, 'record')}`
-    const detail = `Retention or a trim removed records of ${topic} before the group had handled them.`
-    yield { ...common, tone: 'bad', icon: 'group', title, detail }
-  }
-  if (isHeld) yield ofRunning(group, running, waiting, common.link)
+  if (isHeld) yield { ...ofRunning(group, running, waiting, common.link), size: lag }
   if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
   else if (retrying > 0)
     yield {

@@ -1,7 +1,7 @@
 // Charts over time.
 
 import type { JSX } from 'preact'
-import { useEffect, useRef } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import { compact, timeText, zone, zoneName } from './format.js'
 import { type TopicSummary, useLive } from './live.js'
@@ -9,7 +9,16 @@ import { Card } from './parts.js'
 
 const HEIGHT = 150
 /** The distances between the ticks of an axis of whole numbers. */
-const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((power) => [1, 2, 5].map((step) => step * 10 ** power))
+export const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((power) =>
+  [1, 2, 5].map((step) => step * 10 ** power),
+)
+
+/** The same for an axis of seconds, whose ticks are then whole milliseconds, seconds, minutes or hours. */
+export const TIME_STEPS = [
+  ...[1, 2, 5, 10, 20, 50, 100, 200, 500].map((ms) => ms / 1000),
+  ...[1, 60].flatMap((unit) => [1, 2, 5, 10, 15, 30].map((step) => step * unit)),
+  ...WHOLE_STEPS.map((hours) => hours * 3600),
+]
 
 export interface Series {
   label: string
@@ -31,16 +40,20 @@ interface PlotProps {
   knownFrom?: number
   /** The vertical axis reaches at least this. Default: 1. */
   mostMin?: number
-  isWhole?: boolean
+  /** The distances that the ticks of the vertical axis may have. Default: any round number. */
+  steps?: number[]
+  /** The values at an index of `data`, in words. Default: the first series' value. */
+  describe?(index: number): string
   /** Default: lines. */
   isBars?: boolean
 }
 
-/** Only `data`, `range` and `knownFrom` may change. */
+/** Only `data`, `range`, `knownFrom` and `describe` may change. */
 export function Plot(props: PlotProps): JSX.Element {
-  const { title, series, data, format, mostMin = 1, isWhole, isBars } = props
+  const { title, series, data, format, mostMin = 1, steps, isBars } = props
   const element = useRef<HTMLDivElement>(null)
   const plot = useRef<UPlot | undefined>(undefined)
+  const [hovered, setHovered] = useState('')
   const latest = useRef(props)
   latest.current = props
   useEffect(() => {
@@ -64,8 +77,20 @@ export function Plot(props: PlotProps): JSX.Element {
       drawn.ctx.fillStyle = colour('shade')()
       if (known > 0) drawn.ctx.fillRect(left, top, Math.min(known, width), height)
     }
+    const showHovered = ({ cursor: { idx: index } }: UPlot): void => {
+      const { data, describe = (at: number) => format(data[1][at] ?? 0) } = latest.current
+      const seconds = index == null ? undefined : data[0][index]
+      setHovered(
+        seconds === undefined ? '' : `${timeText(seconds * 1000).slice(11, isBars ? 16 : 19)}: ${describe(index!)}`,
+      )
+    }
     const options: UPlot.Options = {
-      ...{ width: container.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
+      ...{
+        width: container.clientWidth,
+        height: HEIGHT,
+        legend: { show: false },
+        cursor: { y: false, points: { show: false }, drag: { x: false } },
+      },
       ...(zone.isUtc && { tzDate: (seconds: number) => UPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') }),
       scales: {
         x: { range: (_plot, least, most) => latest.current.range ?? [Math.min(least, most - 60), most] },
@@ -73,7 +98,12 @@ export function Plot(props: PlotProps): JSX.Element {
       },
       axes: [
         { ...axis, space: isBars ? 70 : 100, size: 28, values: clock },
-        { ...axis, size: 56, values: (_plot, values) => values.map(format), ...(isWhole && { incrs: WHOLE_STEPS }) },
+        {
+          ...axis,
+          size: steps === TIME_STEPS ? 76 : 56,
+          values: (_plot, values) => values.map(format),
+          ...(steps && { incrs: steps }),
+        },
       ],
       series: [
         {},
@@ -84,7 +114,7 @@ export function Plot(props: PlotProps): JSX.Element {
             : { stroke: colour(tone), fill: colour(`${tone}-soft`), width: 2 }),
         })),
       ],
-      hooks: { drawClear: [shadeUnknown] },
+      hooks: { drawClear: [shadeUnknown], setCursor: [showHovered] },
     }
     const made = new UPlot(options, latest.current.data, container)
     plot.current = made
@@ -100,6 +130,7 @@ export function Plot(props: PlotProps): JSX.Element {
   return (
     <div class="chart" role="img" aria-label={`Chart: ${title}`}>
       <div ref={element} />
+      {hovered && <span class="hovered">{hovered}</span>}
     </div>
   )
 }

@@ -3,7 +3,8 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { groupNeedsAttention, isStalled, needsAttention } from './attention.js'
-import { compact, counted, duration, rate, visible } from './format.js'
+import { type Bottleneck, bottlenecksOf, waitOf } from './backpressure.js'
+import { compact, counted, duration, percent, rate, visible } from './format.js'
 import { BOX_HEIGHT, fit, flowsOf, type Link, largest } from './layout.js'
 import { type GroupSummary, type Live, type TopicSummary, useLive, VIEW_OF_KIND } from './live.js'
 import { Icon, type IconName, Text, type Tone } from './parts.js'
@@ -60,7 +61,7 @@ export function drawnTopics(topics: TopicSummary[]): TopicSummary[] {
 }
 
 function topicBox(
-  { name, kind, records, rate: perSecond, letters, reminders, backlog, queue, error }: TopicSummary,
+  { name, kind, records, rate: perSecond, letters, reminders, backlog, queue, buffer, error }: TopicSummary,
   history: Live['history'],
 ): Box {
   const view = VIEW_OF_KIND[kind]
@@ -91,16 +92,18 @@ function topicBox(
     const tone = needsAttention({ name, kind, queue } as TopicSummary) ? 'warning' : 'plain'
     return queue ? { ...box, figure, detail, tone, trend: [] } : { ...box, figure: '…', detail: 'queue', trend: [] }
   }
+  if (buffer !== undefined)
+    return { ...box, detail: `buffer · ${percent(buffer.fill)} full`, tone: buffer.fill >= 1 ? 'warning' : 'plain' }
   if (isStalled(backlog)) return { ...box, detail: `${compact(backlog.messages)} waiting`, tone: 'bad' }
   if (reminders?.failing) return { ...box, detail: counted(reminders.failing, 'failing reminder'), tone: 'bad' }
   if (reminders?.overdue) return { ...box, detail: counted(reminders.overdue, 'overdue reminder'), tone: 'warning' }
   return kind === 'entities' ? { ...box, detail: `entities · ${counted(reminders?.pending ?? 0, 'reminder')}` } : box
 }
 
-function groupBox(topic: string, summary: GroupSummary, history: Live['history']): Box {
+function groupBox(topic: string, summary: GroupSummary, history: Live['history'], bottlenecks: Bottleneck[]): Box {
   const { group, lag, lagSeconds = 0, isPaused, retrying, rate: perSecond } = summary
   const lagText = lag === 0 ? 'no lag' : `lag ${compact(lag)} · ${duration(lagSeconds)}`
-  return {
+  const box: Box = {
     ...{ id: `${topic}/${group}`, icon: 'group', name: group, link: href('group', { topic, group }) },
     figure: isPaused ? 'paused' : rate(perSecond),
     detail: retrying > 0 ? `${lagText} · ${compact(retrying)} retrying` : lagText,
@@ -111,10 +114,19 @@ function groupBox(topic: string, summary: GroupSummary, history: Live['history']
           .slice(-30)
           .map(({ topics }) => topics.get(topic)?.groups?.find((each) => each.group === group)?.rate ?? 0),
   }
+  if (waitOf(bottlenecks, topic, group) !== undefined) return { ...box, detail: 'waits for room', tone: 'plain' }
+  const held = bottlenecks.find((each) => each.topic === topic && each.group === group)?.stages.length
+  if (held === undefined) return box
+  return {
+    ...box,
+    detail: held > 0 ? `holds up ${counted(held, 'stage')}` : 'holds a full buffer',
+    tone: perSecond === 0 ? 'bad' : 'warning',
+  }
 }
 
-function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box[]; arrows: Arrow[] } {
+function graphOf(topics: TopicSummary[], { history, value }: Live): { boxes: Box[]; arrows: Arrow[] } {
   const boxes = topics.map((topic) => topicBox(topic, history))
+  const bottlenecks = bottlenecksOf(value?.topics ?? [])
   const arrows = new Map<string, Arrow>()
   const connect = (arrow: Arrow): void => void arrows.set(`${arrow.from}\n${arrow.to}`, arrow)
   const failing = new Set(
@@ -122,8 +134,11 @@ function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box
       (letters?.groups ?? []).flatMap(({ topic, group, count }) => (count > 0 ? [`${topic}/${group}`] : [])),
     ),
   )
-  for (const { name, groups = [] } of topics) {
-    const troubled = groups.filter((each) => groupNeedsAttention(each) || failing.has(`${name}/${each.group}`))
+  for (const { name, groups = [], buffer } of topics) {
+    const holder = buffer !== undefined && buffer.fill >= 1 ? buffer.slowestGroup : null
+    const troubled = groups.filter(
+      (each) => groupNeedsAttention(each) || each.group === holder || failing.has(`${name}/${each.group}`),
+    )
     const others = groups.filter((each) => !troubled.includes(each))
     const omitted = others.splice(Math.max(GROUPS_MAX - troubled.length, 0))
     if (omitted.length > 0) {
@@ -133,7 +148,7 @@ function graphOf(topics: TopicSummary[], history: Live['history']): { boxes: Box
       connect({ from: name, to: id, isFlowing: omitted.some(({ rate }) => rate) })
     }
     for (const group of [...troubled, ...others]) {
-      const box = groupBox(name, group, history)
+      const box = groupBox(name, group, history, bottlenecks)
       boxes.push(box)
       connect({ from: name, to: box.id, isFlowing: Boolean(group.rate) })
       for (const to of [group.entities ?? [], group.outputs ?? []].flat())
@@ -175,7 +190,7 @@ export function Diagram({ topics }: { topics: TopicSummary[] }): JSX.Element {
     observer.observe(element.current!)
     return () => observer.disconnect()
   }, [])
-  const { boxes, arrows } = graphOf(topics, useLive().history)
+  const { boxes, arrows } = graphOf(topics, useLive())
   const boxOf = new Map(boxes.map((box) => [box.id, box]))
   const ids = [...boxOf.keys()]
   const shape = JSON.stringify([ids, arrows.map(({ from, to }) => [from, to])])

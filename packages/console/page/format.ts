@@ -7,6 +7,8 @@ export const count = (value: number): string => WHOLE.format(value)
 export const compact = (value: number): string => COMPACT.format(value)
 export const counted = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 
+export const percent = (fraction: number): string => `${count(Math.floor(100 * fraction))}%`
+
 export function rate(value: number | undefined): string {
   if (value === undefined) return '–'
   return `${value > 0 && value < 10 ? value.toFixed(1) : compact(Math.round(value))}/s`
@@ -24,9 +26,14 @@ export function duration(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${count(seconds / 86_400)} days`
 }
 
-/** Like `duration`, but with milliseconds, because most jobs are short. */
-export const preciseDuration = (seconds: number): string =>
-  seconds < 1 ? `${Math.round(seconds * 1000)} ms` : duration(seconds)
+/** Like `duration`, but with milliseconds, because most jobs are short, and with a second unit, so that two long ones differ. */
+export function preciseDuration(seconds: number): string {
+  if (seconds < 1) return `${Math.round(seconds * 1000)} ms`
+  if (seconds < 59.5) return duration(seconds)
+  const [parts, unit, partUnit] =
+    seconds < 3599.5 ? [Math.round(seconds), 'min', 's'] : [Math.round(seconds / 60), 'h', 'min']
+  return `${count(Math.floor(parts / 60))} ${unit}${parts % 60 === 0 ? '' : ` ${parts % 60} ${partUnit}`}`
+}
 
 /** An id may have thousands of characters. */
 const ID_SHOWN_MAX = 200

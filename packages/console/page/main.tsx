@@ -11,9 +11,10 @@ import { Badge, Failure, Heading, Icon, type IconName, Text } from './parts.js'
 import { href, type Params, submitTo, useRoute } from './route.js'
 import { EntitiesView, EntityView } from './views/entities.js'
 import { GroupView } from './views/group.js'
+import { JobView } from './views/job.js'
 import { LettersView } from './views/letters.js'
 import { GroupsView, OverviewView, QueuesView, TopicsView } from './views/overview.js'
-import { JobView, QueueView } from './views/queues.js'
+import { QueueView } from './views/queue.js'
 import { RecordView } from './views/records.js'
 import { RecurringView, ScheduledView } from './views/scheduled.js'
 import { ClusterView, ProcessView } from './views/system.js'
@@ -81,7 +82,9 @@ function toggleTheme(): void {
   remember(THEME, isDark ? 'light' : 'dark')
 }
 
-function whyStale({ error, silentSeconds }: Live): string {
+function whyStale({ value, error, silentSeconds }: Live): string {
+  if (error === undefined && value?.silentPid !== undefined)
+    return `The application runs as process ${value.silentPid}, but does not answer, so only its files are read.`
   if (error === undefined) return `The log has not answered for ${silentSeconds} s.`
   return error.code === LOGGED_OUT ? error.message : 'The log cannot be reached.'
 }
@@ -118,7 +121,7 @@ function Page(): JSX.Element {
     })
   }, [])
   const concerns = live.value === undefined ? [] : concernsOf(live.value, live.cluster.value)
-  const isStale = live.error !== undefined || live.silentSeconds > 0
+  const isStale = live.error !== undefined || live.silentSeconds > 0 || live.value?.silentPid !== undefined
   const isCluster = Boolean(live.cluster.value) || live.cluster.error?.code === 'FORBIDDEN'
   const isHidden: Record<string, boolean> = {
     cluster: !isCluster,
@@ -168,7 +171,7 @@ function Page(): JSX.Element {
           />
           <Text text={settings.title.length > 30 ? `…${settings.title.slice(-28)}` : settings.title} />
           {live.value?.knowsMembers === false && (
-            <span title="No application with listenConsole is running, so members, threads and actors are not known.">
+            <span title="No application with listenConsole answers, so members, threads and actors are not known.">
               <Badge>files only</Badge>
             </span>
           )}

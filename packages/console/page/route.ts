@@ -21,11 +21,26 @@ export function useRoute(): { view: string; params: Params } {
   return { view, params: Object.fromEntries(new URLSearchParams(query)) }
 }
 
+const repeats = new EventTarget()
+
+/** How often a form was submitted again with the same fields, which leaves the URL as it is. */
+export function useRepeats(): number {
+  const [count, setCount] = useState(0)
+  useEffect(() => {
+    const add = (): void => setCount((before) => before + 1)
+    repeats.addEventListener('submit', add)
+    return () => repeats.removeEventListener('submit', add)
+  }, [])
+  return count
+}
+
 /** A submit handler that navigates to `view`, with the form's non-empty fields as parameters. */
 export function submitTo(view: string, fixed: Params = {}): (event: SubmitEvent) => void {
   return (event) => {
     event.preventDefault()
     const fields = [...new FormData(event.currentTarget as HTMLFormElement)].filter(([, value]) => value !== '')
+    const before = location.hash
     location.hash = href(view, { ...fixed, ...(Object.fromEntries(fields) as Params) })
+    if (location.hash === before) repeats.dispatchEvent(new Event('submit'))
   }
 }

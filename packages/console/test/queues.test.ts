@@ -226,7 +226,7 @@ test('failed jobs are grouped by error, for all tenants or one, also in a read-o
       count: 12,
       groups: [
         {
-          pattern: 'Error: server is down: connect ECONNREFUSED …',
+          pattern: 'Error: server is down: no route from …',
           count: 6,
           firstAt: Math.min(...times),
           lastAt: Math.max(...times),
@@ -452,7 +452,7 @@ describe.skipIf(!hasChromium)('the page', () => {
       ...counts,
     })
     changeStatus(queue, ({ nowMs }, { recentMs = 0 }) => {
-      const night = minute(DAY_MS / 3, nowMs, { failed: 5000, retried: 70, ranMs: 5000, longestMs: 9000 })
+      const night = minute(DAY_MS / 3, nowMs, { failed: 5000, retried: 70, ranMs: 5000, longestMs: 149_000 })
       const lately = minute(600_000, nowMs, { done: 40, ranMs: 8000, longestMs: 300 })
       return { recent: { sinceMs: nowMs - DAY_MS / 2, minutes: recentMs === DAY_MS ? [night, lately] : [lately] } }
     })
@@ -462,7 +462,10 @@ describe.skipIf(!hasChromium)('the page', () => {
     await expect.poll(() => paints(page, 'bar-good')).toBe(true)
     expect(await paints(page, 'bad')).toBe(false)
     await button(page, 'Last day').click()
-    await shows(history, /40 done\s+70 retried\s+5,000 failed.*9 s longest.*The counts begin at \d{4}-/s)
+    await shows(history, /40 done\s+70 retried\s+5,000 failed.*2 min 29 s longest.*The counts begin at \d{4}-/s)
+    expect(page.url()).toContain('span=day')
+    await history.locator('.u-over').last().hover()
+    await shows(page.locator('.hovered'), /^\d\d:\d\d: .+ longest, .+ mean$/)
     for (const colorScheme of ['dark', 'light'] as const) {
       await page.emulateMedia({ colorScheme })
       await expect.poll(() => paints(page, 'bad'), { message: colorScheme }).toBe(true)

@@ -105,7 +105,14 @@ test('a redriven letter of a replacement replaces no unfinished job', async () =
 })
 
 test.each([
-  ['Error: connect ECONNREFUSED 10.0.0.7:25 [code ECONNREFUSED]', 'Error: connect ECONNREFUSED … [code ECONNREFUSED]'],
+  [
+    'Error: connect ECONNREFUSED 10.0.0.7:25 [code ECONNREFUSED]',
+    'Error: connect ECONNREFUSED 10.0.0.7:25 [code ECONNREFUSED]',
+  ],
+  ['Error: connecting to db2.internal:5432 took 3001 ms', 'Error: connecting to db2.internal:5432 took … ms'],
+  ['Error: no answer from https://api2.example.org/users/17', 'Error: no answer from https://api2.example.org…'],
+  ['Error: no answer from https://ada:pw1@example.org/', 'Error: no answer from …'],
+  ['Error: reset by 10.0.0.7:51234', 'Error: reset by …'],
   ['Error: no such address "ann@example.com" (user=u17)', 'Error: no such address "…" (user=…)'],
   ['Error: HTTP 503 after 1200 ms\nsecond line', 'Error: HTTP 503 after … ms'],
   ['Error: the mail server answered 503.', 'Error: the mail server answered 503.'],

@@ -7,7 +7,7 @@ import type { OutputOf } from '@walrus-log/console/internal/operations/table.js'
 import type { CommonOptions } from '../context.js'
 import { locationOf } from '../log/open-log.js'
 import { placeFlags } from '../options/hints.js'
-import { count, lagNotes } from '../output/numbers.js'
+import { count, counted, lagNotes } from '../output/numbers.js'
 import type { Output } from '../output/output.js'
 import { fitToLine, printable, shownText, timeText } from '../output/record-text.js'
 import { renderTable } from '../output/table.js'
@@ -139,7 +139,7 @@ export function pauseText({ topic, group, members, lag, isPaused }: GroupDescrip
 }
 
 export function resetText(
-  { topic, group, dryRun, members, partitions }: GroupReset,
+  { topic, group, effect, members, partitions }: GroupReset,
   date: string | undefined,
   stdout: Output,
 ): string {
@@ -151,9 +151,10 @@ export function resetText(
   ])
   const table = renderTable(['partition', 'old cursor', 'new cursor', 'new lag'], rows, stdout)
   const name = `group ${printable(group)} of topic ${topic}${date === undefined ? '' : ` to ${date}`}`
-  return dryRun
-    ? `Would reset ${name}\n${table}\n${dryRunText(members, 'pause the group, or ')}`
-    : `Reset ${name}\n${table}`
+  if (effect === undefined) return `Reset ${name}\n${table}`
+  const bound = effect.isExact ? '' : 'up to '
+  const change = `The group would get ${bound}${counted(effect.again, 'record')} again, and skip ${bound}${count(effect.skipped)}`
+  return `Would reset ${name}\n${table}\n${change}\n${dryRunText(members, 'pause the group and let it finish, or ')}`
 }
 
 export function deletionText({ topic, group, members, lag }: GroupDescription, dryRun: boolean): string {

@@ -11,6 +11,8 @@ import { isShared, type SharedVisit } from './shared-visit.js'
 interface Performing extends OpenLogOptions, Partial<OperationCall> {
   /** For a caller with many queries: a read-only log that is already open, and the way to join the log if it is shared. */
   open?: { reader: Walrus; visit: SharedVisit }
+  /** Called if the application's console has not answered a query, which then reads the files. */
+  onSilence?: (pid: number) => void
 }
 
 /** How long the application may take to answer a ping. The limit is shorter for a query than for an action, as a query can read the files. */
@@ -23,7 +25,7 @@ export async function perform<Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
   options: CommonOptions,
-  { open, progress = () => {}, ...opening }: Performing = {},
+  { open, onSilence, progress = () => {}, ...opening }: Performing = {},
 ): Promise<OutputOf<Name>> {
   const { operationOf } = await import('@walrus-log/console/internal/operations/table.js')
   const { isAction, prefersWriter, run } = operationOf(name)
@@ -39,6 +41,7 @@ export async function perform<Name extends OperationName>(
   } catch (error) {
     // Fall back on the files, because the application may have exited or may run another version.
     if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
+    if (isWalrusError(error) && error.pid !== undefined) onSilence?.(error.pid)
   }
   // Only the owner of a shared log knows the members of its groups. The process that a command reports on is never its own.
   const mayJoin = prefersWriter && name !== 'process'

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import type { Walrus } from '@walrus-log/actors'
-import type { Perform } from '@walrus-log/console/internal/operations/table.js'
+import type { OutputOf, Perform } from '@walrus-log/console/internal/operations/table.js'
 import { inOrder } from '@walrus-log/core'
 import type { Command } from 'commander'
 import type { CommandAction } from '../action.js'
@@ -47,9 +47,16 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   const performAnywhere: Perform = async (name, input, call) => {
     const walrus = await reader.current()
     if (options.cluster !== undefined) return performOn(walrus)(name, input, call)
+    let silentPid: number | undefined
+    const onSilence = (pid: number): void => {
+      silentPid = pid
+    }
     const run = (): Promise<unknown> =>
-      perform(name, input as never, options, { ...call, open: { reader: walrus, visit } })
-    return operationOf(name).isAction ? oneByOne(run) : run()
+      perform(name, input as never, options, { ...call, onSilence, open: { reader: walrus, visit } })
+    const output = await (operationOf(name).isAction ? oneByOne(run) : run())
+    // A shared log's other processes may have answered instead.
+    const isFromFiles = name === 'overview' && !(output as OutputOf<'overview'>).knowsMembers
+    return isFromFiles ? { ...(output as object), silentPid } : output
   }
   try {
     const { server } = await serveConsole(performAnywhere, {

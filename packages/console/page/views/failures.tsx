@@ -17,23 +17,25 @@ interface Choice {
 }
 
 const RELOAD_MS = 5000
-/** At `keepFailedMax`, new failures replace old ones, and their count stays the same. */
-const SAME_COUNT_RELOAD_MS = 60_000
+/** The jobs may change although their count does not. They are then grouped again after this multiple of the time that it took, or a minute. */
+const SAME_COUNT_PAUSE_FACTOR = 50
+const SAME_COUNT_PAUSE_MS_MAX = 60_000
 const GROUPS_SHOWN = 8
 
 /** Grouping reads every failed job's error, so it is repeated only after an action, or if the queue's figures have changed. */
 function useFailures({ queue, counts, end }: Queue, tenant: string | undefined): Loaded<OutputOf<'failures'>> {
   const [loaded, setLoaded] = useState<Loaded<OutputOf<'failures'>>>({})
-  const last = useRef<{ failed: number; end: number; ms: number } | undefined>(undefined)
+  const last = useRef<{ failed: number; end: number; againMs: number } | undefined>(undefined)
   usePolling(
     async (signal, changed) => {
-      const [before, now] = [last.current, { failed: counts.failed, end, ms: performance.now() }]
-      const isCurrent =
-        before?.failed === now.failed && (before.end === end || now.ms - before.ms < SAME_COUNT_RELOAD_MS)
+      const [before, beganMs] = [last.current, performance.now()]
+      const isCurrent = before?.failed === counts.failed && (before.end === end || beganMs < before.againMs)
       if (isCurrent && changed === undefined) return RELOAD_MS
       try {
         setLoaded({ value: await call('failures', { queue, tenant }, { signal }) })
-        last.current = now
+        const pauseMs = Math.min(SAME_COUNT_PAUSE_FACTOR * (performance.now() - beganMs), SAME_COUNT_PAUSE_MS_MAX)
+        // After an action, the queue's figures are still those from before it.
+        last.current = changed === undefined ? { failed: counts.failed, end, againMs: beganMs + pauseMs } : undefined
       } catch (error) {
         last.current = undefined
         if (!signal.aborted) setLoaded(({ value }) => ({ value, error: error as Error }))
@@ -115,9 +117,18 @@ export function Failures({ queue: described, tenant }: { queue: Queue; tenant: s
               rowsAtOnce={GROUPS_SHOWN}
               head={['*Error', '#Jobs', 'First', 'Last', '']}
               empty={`No job ${tenant === undefined ? '' : 'of this tenant '}is failed.`}
-              rows={groups.map(({ pattern, count: jobs, firstAt, lastAt, example: { id, error } }) => [
+              rows={groups.map(({ pattern, variants, count: jobs, firstAt, lastAt, example: { error } }) => [
                 <span key="error" class="stack">
-                  <a class="error" href={id === null ? undefined : href('job', { topic: queue, id })}>
+                  <a
+                    class="error"
+                    href={href('queue', {
+                      topic: queue,
+                      state: 'failed',
+                      tenant,
+                      pattern,
+                      variants: variants?.join('-'),
+                    })}
+                  >
                     <Text text={pattern || '(no message)'} />
                   </a>
                   {error !== pattern && <Preview shown={{ form: 'text', text: error }} />}

@@ -5,6 +5,7 @@ import { useRef } from 'preact/hooks'
 import type { Shown } from '../../dist/index.js'
 import { Action, type Plan } from '../actions.js'
 import { ALONE } from '../attention.js'
+import { bottlenecksOf, waitOf } from '../backpressure.js'
 import { call, settings, useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, duration, position, withZone } from '../format.js'
@@ -45,10 +46,10 @@ const planResume = (name: Name, lag: number): Plan => ({
   run: () => call('resumeGroup', name).then(() => 'The group is resumed.'),
 })
 
-async function planReset(name: Name, given: string): Promise<Plan> {
-  const { partitions, members } = await call('planReset', { ...name, to: position(given) })
-  const moved = (sign: number): number =>
-    partitions.reduce((sum, { from, to }) => sum + Math.max(sign * (to - (from ?? to)), 0), 0)
+async function planReset(name: Name, given: string, isPaused: boolean): Promise<Plan> {
+  const { partitions, members, effect } = await call('planReset', { ...name, to: position(given) })
+  const { again, skipped, isExact } = effect!
+  const bound = isExact ? '' : 'up to '
   // Reset to the previewed offsets, because `end` or a time could resolve differently a moment later.
   const to = Object.fromEntries(partitions.map(({ partition, to }) => [partition, to]))
   const rows = partitions.map(({ partition, from, to, lag }) => [
@@ -61,15 +62,21 @@ async function planReset(name: Name, given: string): Promise<Plan> {
     effect: (
       <>
         <p>
-          The group will get <strong>{counted(moved(-1), 'record')} again</strong>, and{' '}
-          <strong>skip {count(moved(1))}</strong>. Its retries are forgotten. Redriven copies are records too, and come
-          again with their originals.
+          The group will get <strong>{bound + counted(again, 'record')} again</strong>, and{' '}
+          <strong>skip {bound + count(skipped)}</strong>. Its retries are forgotten. Redriven copies are records too,
+          and come again with their originals.
         </p>
         <p class="faint">
           Target: <Text text={given} />
         </p>
         <Table isComplete head={['Partition', '#Cursor', '#New cursor', '#New lag']} rows={rows} empty="" />
-        {members > 0 && <p class="error">It has {counted(members, 'member')}. Pause the group first.</p>}
+        {members > 0 && (
+          <p class="error">
+            {isPaused
+              ? `It has ${counted(members, 'member')} with records in flight. Wait for those, fail them, or stop the process.`
+              : `It has ${counted(members, 'member')}. Pause the group first.`}
+          </p>
+        )}
       </>
     ),
     run: members > 0 ? undefined : () => call('resetGroup', { ...name, to }).then(() => 'The cursors are moved.'),
@@ -197,6 +204,29 @@ function InFlight(name: Name): JSX.Element {
   )
 }
 
+function AwaitedRoom({ topic, group }: Name): JSX.Element | null {
+  const wait = waitOf(bottlenecksOf(useLive().value?.topics ?? []), topic, group)
+  if (wait === undefined) return null
+  const { output, cause } = wait
+  return (
+    <Card title="Waits for room">
+      <Note>
+        Its output <a href={href('details', { topic: output })}>{output}</a> is full, because{' '}
+        {cause.group === null ? (
+          `no group reads ${cause.topic}.`
+        ) : (
+          <>
+            <a href={href('group', { topic: cause.topic, group: cause.group })}>
+              <Text text={cause.group} />
+            </a>{' '}
+            is behind on {cause.topic}.
+          </>
+        )}
+      </Note>
+    </Card>
+  )
+}
+
 export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
   const name = { topic, group }
   const loaded = useCall('group', name, 2000)
@@ -256,6 +286,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 ['Dropped unread', count(dropped), dropped > 0 && 'bad'],
               ]}
             />
+            <AwaitedRoom {...name} />
             <InFlight {...name} />
             {outputs && (
               <Card title="Writes to">
@@ -327,7 +358,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                     title="Move the cursors of this group?"
                     topic={topic}
                     isDestructive
-                    plan={() => planReset(name, target())}
+                    plan={() => planReset(name, target(), value?.isPaused === true)}
                   />
                 </form>
               )}

@@ -1,11 +1,12 @@
 // A queue's finished jobs and their durations, over the last hour or day.
 
 import type { JSX } from 'preact'
-import { useMemo, useState } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import { type OutputOf, useCall } from '../calls.js'
-import { Plot, type PlotData, type Series } from '../chart.js'
+import { Plot, type PlotData, type Series, TIME_STEPS, WHOLE_STEPS } from '../chart.js'
 import { compact, count, preciseDuration, timeText, zoneName } from '../format.js'
 import { Await, Card, Note } from '../parts.js'
+import { href, type Params } from '../route.js'
 
 type History = NonNullable<OutputOf<'jobHistory'>>
 
@@ -25,7 +26,7 @@ const COUNTS: Series[] = [
   { label: 'failed', tone: 'bad' },
 ]
 const DURATIONS: Series[] = [
-  { label: 'longest', tone: 'edge' },
+  { label: 'longest', tone: 'bar-plain' },
   { label: 'mean', tone: 'accent' },
 ]
 
@@ -51,10 +52,18 @@ const sumOf = (minutes: History['minutes']): Sums =>
 
 const meanSeconds = ({ done, failed, ranMs }: Sums): number => ranMs / Math.max(done + failed, 1) / 1000
 
+const countsOf = ({ done, retried, failed }: Sums): string[] => [done, retried, failed].map(count)
+
+const durationsOf = (sums: Sums): string[] =>
+  [sums.longestMs / 1000, meanSeconds(sums)].map((each) => (sums.done + sums.failed > 0 ? preciseDuration(each) : '–'))
+
+const inWords = (series: Series[], figures: string[]): string =>
+  series.map(({ label }, index) => `${figures[index]} ${label}`).join(', ')
+
 function barsOf(
   { minutes, nowMs }: History,
   span: Span,
-): { range: [number, number]; counts: PlotData; durations: PlotData } {
+): { range: [number, number]; bars: Sums[]; counts: PlotData; durations: PlotData } {
   const { spanMs, stepMs } = SPANS[span]
   const firstMs = Math.floor((nowMs - spanMs) / stepMs) * stepMs
   const starts = Array.from({ length: spanMs / stepMs + 1 }, (_, index) => firstMs + index * stepMs)
@@ -65,6 +74,7 @@ function barsOf(
   const column = (of: (bar: Sums) => number): (number | null)[] => bars.map((bar) => of(bar) || null)
   return {
     range: [firstMs / 1000, (firstMs + spanMs + stepMs) / 1000],
+    bars,
     counts: [
       seconds,
       column(({ done, retried, failed }) => done && done + retried + failed),
@@ -86,31 +96,33 @@ const Legend = ({ series, figures }: { series: Series[]; figures: string[] }): J
 )
 
 function Charts({ history, span }: { history: History; span: Span }): JSX.Element {
-  const { range, counts, durations } = useMemo(() => barsOf(history, span), [history, span])
+  const { range, bars, counts, durations } = useMemo(() => barsOf(history, span), [history, span])
   const { sinceMs, nowMs, minutes } = history
   const all = sumOf(minutes)
   const { spanMs, step } = SPANS[span]
   const shared = { range, knownFrom: sinceMs / 1000, isBars: true }
-  const hasFinished = all.done + all.failed > 0
   return (
     <>
       <div class="charts">
         <figure>
           <figcaption>
             Jobs per {step}, and in total
-            <Legend series={COUNTS} figures={[all.done, all.retried, all.failed].map(count)} />
+            <Legend series={COUNTS} figures={countsOf(all)} />
           </figcaption>
-          <Plot {...shared} title="Finished jobs" series={COUNTS} data={counts} format={compact} isWhole />
+          <Plot
+            {...shared}
+            title="Finished jobs"
+            series={COUNTS}
+            data={counts}
+            format={compact}
+            steps={WHOLE_STEPS}
+            describe={(at) => inWords(COUNTS, countsOf(bars[at]))}
+          />
         </figure>
         <figure>
           <figcaption>
             Durations
-            <Legend
-              series={DURATIONS}
-              figures={[all.longestMs / 1000, meanSeconds(all)].map((each) =>
-                hasFinished ? preciseDuration(each) : '–',
-              )}
-            />
+            <Legend series={DURATIONS} figures={durationsOf(all)} />
           </figcaption>
           <Plot
             {...shared}
@@ -119,6 +131,8 @@ function Charts({ history, span }: { history: History; span: Span }): JSX.Elemen
             data={durations}
             format={preciseDuration}
             mostMin={0.01}
+            steps={TIME_STEPS}
+            describe={(at) => inWords(DURATIONS, durationsOf(bars[at]))}
           />
         </figure>
       </div>
@@ -132,8 +146,10 @@ function Charts({ history, span }: { history: History; span: Span }): JSX.Elemen
   )
 }
 
-export function JobCharts({ queue }: { queue: string }): JSX.Element {
-  const [span, setSpan] = useState<Span>('hour')
+export function JobCharts({ queue, params }: { queue: string; params: Params }): JSX.Element {
+  const span: Span = params['span'] === 'day' ? 'day' : 'hour'
+  const setSpan = (to: Span): void =>
+    location.replace(href('queue', { ...params, span: to === 'day' ? to : undefined }))
   const loaded = useCall('jobHistory', { queue, spanMs: SPANS[span].spanMs }, POLL_MS)
   return (
     <Card

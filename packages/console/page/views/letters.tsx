@@ -1,101 +1,18 @@
 // A topic's pending dead letters, by error and one by one.
 
 import type { JSX } from 'preact'
-import { Action, type Plan } from '../actions.js'
-import { call, type InputOf, useCall } from '../calls.js'
-import { count, counted } from '../format.js'
-import { EditLink } from '../forms.js'
+import { useCall } from '../calls.js'
+import { count } from '../format.js'
 import { failedByLink, upTo, useLive } from '../live.js'
 import { Await, Card, Heading, Key, Note, Preview, Table, Text, Time } from '../parts.js'
 import { href, type Params } from '../route.js'
+import { LetterActions } from './letter-actions.js'
 import { RecordLink } from './records.js'
 import { Tabs } from './topic.js'
-
-type Choice = Omit<InputOf<'redrive'>, 'limit'>
 
 /** Keeps the first view fast however many letters there are. An action's preview counts all of them. */
 const EXAMINED_MAX = 20_000
 const ERRORS_SHOWN = 100
-
-async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
-  const {
-    count: matching,
-    superseded = 0,
-    errors,
-    ends,
-    letters: [first],
-  } = await call('deadLetters', { ...choice, limit: 1, countsSuperseded: how === 'redrive' })
-  if (matching === 0) return { effect: 'No such dead letter is pending any more.' }
-  const chosen = matching - superseded
-  const left = `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key.`
-  if (chosen === 0) return { effect: left }
-  const letters = <strong>{counted(chosen, 'dead letter')}</strong>
-  const rows = errors
-    .slice(0, 8)
-    .map(({ pattern, topic, group, count: each }) => [
-      <Text key="error" text={pattern} />,
-      <Text key="group" text={`${group} of ${topic}`} />,
-      count(each),
-    ])
-  return {
-    effect: (
-      <>
-        {how === 'redrive' ? (
-          <p>
-            {letters} will be delivered again, each only to the group that failed it, unless its topic is compacted.
-          </p>
-        ) : (
-          <p>
-            {letters} will never be delivered. The records stay in {choice.topic}, but cannot be redriven.
-          </p>
-        )}
-        {superseded > 0 && <p>{left}</p>}
-        {matching === 1 && first && (
-          <p class="line">
-            <span class="mono">
-              {first.partition}/{first.offset}
-            </span>
-            <strong>
-              <Text text={first.key?.text ?? ''} />
-            </strong>
-            <Preview shown={first.value} />
-          </p>
-        )}
-        <Table head={['*Error', 'Group', '#Letters']} rows={rows} empty="" />
-        {errors.length > rows.length && <Note>And {counted(errors.length - rows.length, 'other error')}.</Note>}
-      </>
-    ),
-    // `ends` limits the action to the letters in the preview.
-    run: async () =>
-      how === 'redrive'
-        ? `Redrove ${counted((await call('redrive', { ...choice, ends })).redriven, 'dead letter')}.`
-        : `Discarded ${counted((await call('discard', { ...choice, ends })).discarded, 'dead letter')}.`,
-  }
-}
-
-export function LetterActions({ choice, all = '' }: { choice: Choice; all?: string }): JSX.Element {
-  return (
-    <span class="actions">
-      {choice.offset !== undefined && (
-        <EditLink topic={choice.topic} partition={choice.partition} offset={choice.offset} />
-      )}
-      <Action
-        label={`Redrive${all}`}
-        title="Redrive dead letters?"
-        topic={choice.topic}
-        isPrimary={all !== ''}
-        plan={() => planFor('redrive', choice)}
-      />
-      <Action
-        label={`Discard${all}`}
-        title="Discard dead letters?"
-        topic={choice.topic}
-        isDestructive
-        plan={() => planFor('discard', choice)}
-      />
-    </span>
-  )
-}
 
 export function LettersView({ topic = '', source, group, pattern }: Params): JSX.Element {
   const choice = { topic, source, group, pattern }

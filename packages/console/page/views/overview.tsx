@@ -3,7 +3,7 @@
 import type { JSX } from 'preact'
 import { Attention, concernsOf } from '../attention.js'
 import { Diagram, drawnTopics, topicsInFlow } from '../diagram.js'
-import { compact, count, counted, duration, rate, size } from '../format.js'
+import { count, counted, duration, percent, rate, size } from '../format.js'
 import { lettersOfGroup, type TopicSummary, upTo, useLive, VIEW_OF_KIND } from '../live.js'
 import { Await, Badge, Card, Field, type Figure, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
@@ -29,10 +29,10 @@ export function OverviewView({ all }: Params): JSX.Element {
           const pending = sum(({ letters }) => letters?.pending)
           const bound = upTo(topics.find(({ letters }) => letters?.isComplete === false)?.letters)
           // A zero is not known before every topic has been checked.
-          const total = (value: number, format = compact): string =>
-            value === 0 && overview.covered < overview.topics.length ? '…' : format(value)
+          const total = (value: number): string =>
+            value === 0 && overview.covered < overview.topics.length ? '…' : count(value)
           const lag = overview.topics.flatMap(({ groups = [] }) => groups).reduce((all, group) => all + group.lag, 0)
-          const letters: Figure = ['Dead letters', bound + total(pending, count), pending > 0 && 'bad']
+          const letters: Figure = ['Dead letters', bound + total(pending), pending > 0 && 'bad']
           const storeLag: Figure | undefined = store && ["Store's lag", duration(store.lagSeconds)]
           const flowing = topicsInFlow(overview.topics)
           const drawn = drawnTopics(flowing)
@@ -59,13 +59,7 @@ export function OverviewView({ all }: Params): JSX.Element {
                     ['Records', total(sum(({ records }) => records))],
                     ['Lag in records, at most', total(lag)],
                     letters,
-                    has('entities') && [
-                      'Reminders',
-                      total(
-                        sum(({ reminders }) => reminders?.pending),
-                        count,
-                      ),
-                    ],
+                    has('entities') && ['Reminders', total(sum(({ reminders }) => reminders?.pending))],
                     storeLag,
                   ]}
                 />
@@ -158,11 +152,13 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
       groups,
       letters,
       backlog,
+      buffer,
       error,
     }) => [
       <>
         <a href={href(VIEW_OF_KIND[kind], { topic: name })}>{name}</a>{' '}
         {(kind === 'entities' || kind === 'queue') && <Badge tone="info">{kind}</Badge>}
+        {buffer && <Badge tone={buffer.fill >= 1 ? 'warning' : 'plain'}>{percent(buffer.fill)} full</Badge>}
         {backlog && <Badge>{count(backlog.messages)} waiting</Badge>}
         {letters && (
           <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>

@@ -2,9 +2,9 @@
 
 import type { JSX } from 'preact'
 import { urgencyOf } from '../attention.js'
-import { count, counted, duration } from '../format.js'
+import { count, counted, duration, timeText, zoneName } from '../format.js'
 import type { TopicSummary } from '../live.js'
-import { Badge, Card, type Figure, Sorted, Table } from '../parts.js'
+import { Badge, Card, type Figure, Note, Sorted, Table } from '../parts.js'
 import { href } from '../route.js'
 
 type Queue = NonNullable<TopicSummary['queue']>
@@ -67,11 +67,17 @@ function workOf({ queue }: TopicSummary): number {
   return done + failed + retried + (queue ? queue.counts.running + queue.counts.waiting : 0)
 }
 
+const failedOf = ({ queue }: TopicSummary): number => queue?.counts.failed ?? 0
+
 export function BusiestQueues({ topics }: { topics: TopicSummary[] }): JSX.Element {
   const urgencies = new Map(topics.map((topic) => [topic, urgencyOf(topic)]))
   const shown = topics
-    .toSorted((one, other) => urgencies.get(other)! - urgencies.get(one)! || workOf(other) - workOf(one))
+    .toSorted(
+      (one, other) =>
+        urgencies.get(other)! - urgencies.get(one)! || failedOf(other) - failedOf(one) || workOf(other) - workOf(one),
+    )
     .slice(0, QUEUES_SHOWN)
+  const sinceMs = topics.reduce((latest, { queue }) => Math.max(latest, queue?.countedSince ?? 0), 0)
   const head = [
     '*Queue',
     '#Waiting',
@@ -112,6 +118,12 @@ export function BusiestQueues({ topics }: { topics: TopicSummary[] }): JSX.Eleme
           ]
         })}
       />
+      {sinceMs > 0 && (
+        <Note>
+          Done jobs are counted in full since {timeText(sinceMs).slice(11, 16)} {zoneName()}, when a queue's service
+          started. Before that, only those that were still kept count.
+        </Note>
+      )}
     </Card>
   )
 }

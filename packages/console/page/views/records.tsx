@@ -23,7 +23,8 @@ import {
   TimeField,
   Value,
 } from '../parts.js'
-import { href, type Params, submitTo } from '../route.js'
+import { href, type Params, submitTo, useRepeats } from '../route.js'
+import { LetterActions } from './letter-actions.js'
 
 export const RecordLink = ({
   topic,
@@ -76,6 +77,7 @@ export function Records({ params }: { params: Params }): JSX.Element {
   const [start, end] = [from, to].map((given) => (given === undefined ? undefined : position(given)))
   const search = { topic, key, grep, where: where?.split(' && '), from: start, to: end, partition }
   const form = useRef<HTMLFormElement>(null)
+  const repeats = useRepeats()
   // The fields follow the URL, and keep the focus.
   useEffect(() => form.current!.reset(), [JSON.stringify(search)])
   return (
@@ -92,7 +94,7 @@ export function Records({ params }: { params: Params }): JSX.Element {
           </button>
         </form>
         {isSearch ? (
-          <Search key={JSON.stringify(search)} input={search} />
+          <Search key={JSON.stringify([search, repeats])} input={search} />
         ) : tail === undefined ? (
           <Page topic={topic} partition={partition} before={before} />
         ) : (
@@ -258,6 +260,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
 
 export function RecordView({ topic = '', partition, offset, edit }: Params): JSX.Element {
   const place = { topic, partition: Number(partition), offset: Number(offset) }
+  const loaded = useCall('record', place)
   const [failure, setFailure] = useState<Error>()
   const overview = useLive().value
   const download = async (): Promise<void> => {
@@ -278,13 +281,14 @@ export function RecordView({ topic = '', partition, offset, edit }: Params): JSX
         }
         title={`${partition}/${offset}`}
       >
+        {loaded.value?.deadLetter && edit === undefined && <LetterActions choice={place} />}
         <button type="button" onClick={() => download().catch(setFailure)}>
           Download the value
         </button>
       </Heading>
       <Failure error={failure} />
       {edit !== undefined && <EditForm key={`${partition}/${offset}`} place={place} />}
-      <Await of={useCall('record', place)}>
+      <Await of={loaded}>
         {({ timestamp, key, headers, value, bytes, deadLetter, redriven }) => {
           const letter = deadLetter ?? redriven
           return (

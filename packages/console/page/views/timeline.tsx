@@ -5,10 +5,11 @@ import type { Sighting } from '../../dist/index.js'
 import { useSearch } from '../calls.js'
 import { count, counted } from '../format.js'
 import { Badge, Card, Failure, Heading, Icon, type IconName, Note, Preview, Text, Time, type Tone } from '../parts.js'
-import { href, type Params } from '../route.js'
+import { href, type Params, useRepeats } from '../route.js'
 import { ReminderCall, RunReminder } from './entities.js'
-import { LetterActions } from './letters.js'
-import { JobActions, JobLink, JobPreview, STATES } from './queues.js'
+import { JobActions } from './job-actions.js'
+import { JobLink, JobPreview, STATES } from './job-parts.js'
+import { LetterActions } from './letter-actions.js'
 import { RecordLink } from './records.js'
 import { ScheduledActions } from './scheduled.js'
 
@@ -80,7 +81,7 @@ function Entry({ sighting, name }: { sighting: Sighting; name: string }): JSX.El
 }
 
 export function TimelineView({ key = '' }: Params): JSX.Element {
-  const { value: found, error, isRunning, cancel } = useSearch('find', { key })
+  const { value: found, error, isRunning, cancel } = useSearch('find', { key }, useRepeats())
   const ending = isRunning
     ? 'Searching…'
     : error || found?.end === 'failed'

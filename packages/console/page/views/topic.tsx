@@ -3,7 +3,7 @@
 import type { JSX } from 'preact'
 import { useCall } from '../calls.js'
 import { Chart } from '../chart.js'
-import { count, counted, rate, size } from '../format.js'
+import { count, counted, percent, rate, size } from '../format.js'
 import { useLive, VIEW_OF_KIND } from '../live.js'
 import { Await, Card, Figures, Heading, Note, Table, Text } from '../parts.js'
 import { href, type Params } from '../route.js'
@@ -54,7 +54,7 @@ export function DetailsView({ topic = '' }: Params): JSX.Element {
                 ['Appends', rate(summary?.rate)],
                 ['Records', count(records)],
                 ['Stored', size(storedBytes)],
-                buffer && ['Buffer', `${Math.floor(100 * buffer.fill)}% of ${size(buffer.bytesMax)}`],
+                buffer && ['Buffer', `${percent(buffer.fill)} of ${size(buffer.bytesMax)}`],
                 scheduled !== undefined && ['Scheduled', count(scheduled)],
               ]}
             />

@@ -1,7 +1,7 @@
 // Operations on consumer groups.
 
 import type { DeadLetterList, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
-import { IN_FLIGHT_LIMIT_MAX, pushAll, systemErrorCode } from '@walrus-log/core'
+import { IN_FLIGHT_LIMIT_MAX, pushAll, REDRIVE_GROUP, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { withPreviews } from '../records/previews.js'
 import { showBytes } from '../records/shown.js'
 import * as z from '../schema.js'
@@ -81,10 +81,10 @@ export const GROUP_OPERATIONS = {
       (await existingTopic(walrus, topic)).resetGroup(group, { ...to, signal }),
   ),
   planGroupDeletion: operation({ prefersWriter: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
-    (await existingTopic(walrus, topic)).deleteGroup(group, { dryRun: true, signal }),
+    (await existingTopic(walrus, topic)).deleteGroup(deletable(group), { dryRun: true, signal }),
   ),
   deleteGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
-    (await existingTopic(walrus, topic)).deleteGroup(group, { signal }),
+    (await existingTopic(walrus, topic)).deleteGroup(deletable(group), { signal }),
   ),
   pauseGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
     (await existingTopic(walrus, topic)).pauseGroup(group, { signal }),
@@ -92,6 +92,12 @@ export const GROUP_OPERATIONS = {
   resumeGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
     (await existingTopic(walrus, topic)).resumeGroup(group, { signal }),
   ),
+}
+
+function deletable(group: string): string {
+  if (group !== REDRIVE_GROUP) return group
+  const message = `the group ${group} records which dead letters were redriven or discarded; to make them all pending again, reset it to the start`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
 }
 
 async function forEachTopic(

@@ -1,7 +1,7 @@
 // Operations on dead letters.
 
-import type { DeadLetterList, Topic } from '@walrus-log/actors'
-import { systemErrorCode } from '@walrus-log/core'
+import type { DeadLetterList, Topic, Walrus } from '@walrus-log/actors'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { decodeShown } from '../records/decode.js'
 import { attempt, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
@@ -38,6 +38,21 @@ export const LETTER_OPERATIONS = {
       return { ...list, letters: shown }
     },
   ),
+  /** Rejects if a redrive of these groups' letters would be refused, or would have to wait. Resolves to the groups that no longer exist. */
+  planRedrive: operation(
+    { prefersWriter: true },
+    { topic: text, groups: z.array(z.strictObject({ topic: text, group: text, count: whole })) },
+    async ({ walrus, signal }, { topic, groups }) => {
+      const { bufferBytes } = (await existingTopic(walrus, topic)).config
+      const missing: DeadLetterList['groups'] = []
+      for (const [origin, own] of Map.groupBy(groups, (each) => each.topic)) {
+        // The letters of a buffer may exceed their origin's limit.
+        const readers = await readersOf(walrus, origin, Boolean(bufferBytes), signal)
+        for (const each of own) if (readers?.includes(each.group) === false) missing.push(each)
+      }
+      return { missing }
+    },
+  ),
   redrive: operation(
     { isAction: true },
     { ...CHOICE, limit: optionalWhole },
@@ -50,6 +65,32 @@ export const LETTER_OPERATIONS = {
     async ({ walrus, signal }, { topic, source, ...filter }) =>
       (await existingTopic(walrus, topic)).discard({ ...filter, topic: source, signal }),
   ),
+}
+
+/** The groups of a topic that letters return to. Undefined if the caller may not list them, or if letters are not meant for one of them. */
+async function readersOf(
+  walrus: Walrus,
+  name: string,
+  mayBeFull: boolean,
+  signal: AbortSignal,
+): Promise<string[] | undefined> {
+  try {
+    const origin = await existingTopic(walrus, name)
+    const { bufferBytes, owner, cleanup } = origin.config
+    const buffer = bufferBytes && !mayBeFull ? (await origin.stats()).buffer : undefined
+    if (buffer !== undefined && buffer.fill >= 1) {
+      const until = buffer.slowestGroup === null ? 'a group reads it' : `${buffer.slowestGroup} has caught up`
+      throw new WalrusError('TOPIC_FULL', `the buffer ${name} is full; redrive its letters once ${until}`, {
+        topic: name,
+      })
+    }
+    return owner === 'queue' || cleanup === 'compact'
+      ? undefined
+      : (await origin.groups({ signal })).map(({ group }) => group)
+  } catch (error) {
+    if (systemErrorCode(error) !== 'FORBIDDEN') throw error
+    return undefined
+  }
 }
 
 /** Whether the topic holds dead letters, judging by its first and last records. Undefined if it has found no record. */

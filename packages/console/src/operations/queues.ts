@@ -46,6 +46,8 @@ type JobHistory = NonNullable<Awaited<ReturnType<JobQueue['admin']['status']>>['
 export interface QueueDescription extends Omit<QueueStats, 'workers' | 'blockedWorkers' | 'attempts'> {
   /** The attempts of the last hour. From before the start of the queue's service, it has only the jobs that were kept. Omitted by a read-only log. */
   lastHour?: { done: number; failed: number; retried: number } | undefined
+  /** When the service began to count, if that was within the last hour. */
+  countedSince?: number | undefined
   /** A limit that is not set is omitted. */
   limits: Pick<QueueOptions, Limit>
   /** Omitted by a read-only log, which cannot see them. */
@@ -286,6 +288,7 @@ export async function describeQueue(walrus: Walrus, queue: JobQueue, signal: Abo
   return {
     ...stats,
     lastHour: recent && { done: sumOf('done'), failed: sumOf('failed'), retried: sumOf('retried') },
+    countedSince: recent && recent.sinceMs > nowMs - HOUR_MS ? Math.floor(recent.sinceMs) : undefined,
     limits: Object.fromEntries(Object.entries(settings).filter(([, limit]) => Number.isFinite(limit))),
     workers: walrus.isReadOnly
       ? undefined

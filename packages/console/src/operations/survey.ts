@@ -96,6 +96,8 @@ interface Entry {
   /** The groups whose records in flight the caller may not list. Asking again would only fill the nodes' logs. */
   forbidden: Set<string>
   holdsLetters?: boolean | undefined
+  /** The sum of its end offsets when it was last found to hold no dead letters, and the earliest time for another look. */
+  plain?: { end: number | undefined; againMs: number }
   /** The topic's state when its dead letters were last counted. */
   lettersState?: string
   /** The earliest time at which reminders and dead letters are recounted. */
@@ -119,6 +121,8 @@ const COUNT_PAUSE_FACTOR = 50
 const MEASURING_MS = 300
 /** Limits the pause after a measurement. An unchanged topic is also measured again after this time, because compression shrinks it. */
 const SIZE_PAUSE_MS = 60_000
+/** A topic that grows is checked for dead letters at most this often. */
+const PLAIN_PAUSE_MS = 10_000
 const LETTERS_EXAMINED_MAX = 2000
 const ERRORS_SHOWN = 20
 /** How long a round waits for a queue. The first request replays its log, which takes a few seconds with a million jobs. */
@@ -296,9 +300,14 @@ export class Survey {
 
   async #count(entry: Entry, topic: Topic<unknown>, redriveLag: number | undefined): Promise<void> {
     const { summary } = entry
-    entry.holdsLetters ??= await holdsLetters(topic)
+    const end = entry.counts.get(null)
+    const { plain } = entry
+    if (!entry.holdsLetters && (plain === undefined || (plain.end !== end && performance.now() >= plain.againMs))) {
+      entry.holdsLetters = await holdsLetters(topic)
+      if (entry.holdsLetters === false) entry.plain = { end, againMs: performance.now() + PLAIN_PAUSE_MS }
+    }
     if (entry.holdsLetters) summary.kind = 'dead letters'
-    const lettersState = `${entry.counts.get(null)} ${summary.records} ${redriveLag}`
+    const lettersState = `${end} ${summary.records} ${redriveLag}`
     const beganMs = performance.now()
     if (beganMs < entry.countAfterMs || summary.kind === 'topic') return
     if (summary.kind === 'entities') {

@@ -32,6 +32,8 @@ export const OPERATIONS = {
     ...(await Survey.of(walrus).overview(changed)),
     /** A log that is open read-only cannot see the members of its groups. */
     knowsMembers: !walrus.isReadOnly,
+    /** `walrus console` sets this if the application has not answered, so that only the files were read. */
+    silentPid: undefined as number | undefined,
   })),
   process: operation({ prefersWriter: true }, {}, async ({ walrus, signal }) => {
     const published = await walrus.publishedStats()

@@ -1,7 +1,7 @@
 // Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity or a job.
 
 import type { PendingReminder, StoredEntity, Topic, TopicInfo, Walrus } from '@walrus-log/actors'
-import { checkOptions, REDRIVE_GROUP, shown, WalrusError } from '@walrus-log/core'
+import { checkOptions, REDRIVE_GROUP, shown, unhandledSpans, WalrusError } from '@walrus-log/core'
 import type { Decode } from '../decode-types.js'
 import * as z from '../schema.js'
 import { decoderFor, showDecoded } from './decode.js'
@@ -251,6 +251,15 @@ const jsonLengthOf = (part: unknown): number =>
 async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly ShownRecord[]): Promise<Sighting[]> {
   if (records.length === 0) return []
   const groups = (await topic.stats()).groups.filter(({ group }) => group !== REDRIVE_GROUP)
+  // Only the cursors' marks say which records after a cursor were handled out of order.
+  const hasMarks = groups.some(({ deliveries }) => deliveries !== undefined)
+  const marked = hasMarks
+    ? await topic.parts.client.control.groupCursors(topic.name, topic.parts.place.config.createdMs)
+    : []
+  const isOpen = (group: string, { partition, offset }: ShownRecord): boolean => {
+    const cursor = marked.find((each) => each.group === group)?.cursors.find((each) => each.partition === partition)
+    return cursor === undefined || unhandledSpans(cursor, offset, offset + 1).length > 0
+  }
   const sightings: Sighting[] = []
   for (const record of records) {
     const { partition, offset, timestamp: at, redriven, deadLetter } = record
@@ -263,6 +272,7 @@ async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly
       .filter(({ group }) => redriven === undefined || redriven.group === group)
       .filter(({ partitions }) => partitions.some((each) => each.partition === partition && each.cursor <= offset))
       .map(({ group }) => group)
+      .filter((group) => isOpen(group, record))
     sightings.push({
       at,
       topic: topic.name,

@@ -80,7 +80,7 @@ export async function readNote(directory: string): Promise<ConsoleNote | undefin
   }
 }
 
-/** Pings the application to detect a stall, since real operations have no time limit. Rejects with `NOT_CONNECTED` if there is no answer. */
+/** Pings the application to detect a stall, since real operations have no time limit. Rejects with `NOT_CONNECTED` if there is no answer, and with its `pid` if it still listens. */
 export async function requireAnswering(note: ConsoleNote, withinMs: number, signal: AbortSignal): Promise<void> {
   const late = new AbortController()
   const timer = setTimeout(() => late.abort(), withinMs)
@@ -89,7 +89,10 @@ export async function requireAnswering(note: ConsoleNote, withinMs: number, sign
   } catch (cause) {
     signal.throwIfAborted()
     if (systemErrorCode(cause) === 'NOT_CONNECTED') throw cause
-    throw new WalrusError('NOT_CONNECTED', `the console of process ${note.pid} does not answer`, { cause })
+    throw new WalrusError('NOT_CONNECTED', `the console of process ${note.pid} does not answer`, {
+      cause,
+      pid: note.pid,
+    })
   } finally {
     clearTimeout(timer)
     late.abort()

@@ -110,6 +110,13 @@ export function requirePausable({ group }: GroupName): void {
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
 }
 
+/** Throws `INVALID_ARGUMENT` unless a dead letter may return to this topic with another value. */
+export function requireEditableIn({ name, cleanup }: { name: string; cleanup?: string | undefined }): void {
+  if (cleanup !== 'compact') return
+  const message = `the letter came from the compacted topic ${name}, in which another value would replace its key's value for all groups; append that value there, and discard the letter`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value' })
+}
+
 type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
 const described = ({ group, topic }: GroupName): string => `group ${group} of topic ${topic}`

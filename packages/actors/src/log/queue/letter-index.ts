@@ -1,6 +1,6 @@
 // Remembers where the pending dead letters of a queue's jobs are, so that a series of retries reads each letter once.
 
-import type { AdministeredTopic } from '../groups/admin/group-admin.js'
+import type { AdministeredTopic } from '../groups/admin/administered-topic.js'
 import {
   type LetterRange,
   letterOf,

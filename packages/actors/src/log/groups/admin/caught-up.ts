@@ -20,7 +20,8 @@ import { closedError } from '../../common/errors.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
 import { highWatermark } from '../../read/reader.js'
 import type { GroupClient, OpenConsumer } from '../group-client.js'
-import { type AdministeredTopic, firstRecordFrom, readGroups } from './group-admin.js'
+import type { AdministeredTopic } from './administered-topic.js'
+import { firstRecordFrom, readGroups } from './group-admin.js'
 
 /** The pause between two polls doubles, so that a short wait ends promptly and a long one costs little. */
 const POLL_MS_MIN = 2

@@ -9,7 +9,7 @@ import type { LogRecord } from '../../read/batch.js'
 import { readTopic } from '../../read/reader.js'
 import { readRetained } from '../../read/retained.js'
 import { DEAD_LETTER_HEADER, type DeadLetter, type FailedRecord } from '../dead-letters.js'
-import type { AdministeredTopic } from './group-admin.js'
+import type { AdministeredTopic } from './administered-topic.js'
 
 type Copy = Pick<FailedRecord, 'key' | 'bytes' | 'headers'>
 type Origin = Pick<DeadLetter, 'topic' | 'partition' | 'offset' | 'timestamp'>

@@ -38,10 +38,22 @@ export interface GroupReset {
   group: string
   /** Whether this was a dry run. */
   dryRun: boolean
-  /** In a dry run, the number of consumers that have to stop, or be paused, before the reset. Otherwise 0. */
+  /** In a dry run, the number of consumers that have to stop, or be paused and finish their records, before the reset. Otherwise 0. */
   members: number
+  /** Only in a dry run: what the reset would change for the group's handlers. */
+  effect?: ResetEffect
   /** The partitions that are reset. */
   partitions: PartitionReset[]
+}
+
+/** What a reset would change for a group's handlers. */
+export interface ResetEffect {
+  /** The records that the group has handled or given up, and would get again. */
+  again: number
+  /** The records that it has not handled, and would never get. */
+  skipped: number
+  /** False if both are upper bounds, because the records could not be read within 5 s, or span over a million offsets. */
+  isExact: boolean
 }
 
 /** The reset of one cursor. */

@@ -2,6 +2,7 @@ import {
   type CursorEntry,
   consumerFencedError,
   encodeCursor,
+  requireEditableIn,
   shown,
   systemErrorCode,
   WalrusError,
@@ -13,8 +14,8 @@ import type { TopicPlace } from '../../client/place.js'
 import { type LogRecord, REDRIVEN_HEADER } from '../../read/batch.js'
 import { CopiedHeaders, encodeHeaders } from '../../values/codec.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from '../dead-letters.js'
+import type { AdministeredTopic } from './administered-topic.js'
 import { CompactedOrigins } from './compacted-origins.js'
-import type { AdministeredTopic } from './group-admin.js'
 
 /** Appends the dead letters of one topic to the partitions that they came from. */
 export class Origins {
@@ -87,10 +88,7 @@ export class Origins {
         field: 'value',
       })
     const place = await this.#open(letter.topic)
-    if (place.config.cleanup === 'compact') {
-      const message = `the letter came from the compacted topic ${letter.topic}, in which another value would replace its key's value for all groups; append that value there, and discard the letter`
-      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'value' })
-    }
+    requireEditableIn(place.config)
     const key = record.key ?? undefined
     const fixed = letter.partition < place.partitions.length ? letter.partition : undefined
     const partition = new OutputTopic(this.#client, place).partitionOf(key, fixed)

@@ -9,7 +9,7 @@ import type { LogRecord } from '../../read/batch.js'
 import { choosePartitions, highWatermark, readTopic } from '../../read/reader.js'
 import { readRetained } from '../../read/retained.js'
 import { DEAD_LETTER_HEADER, type DeadLetter } from '../dead-letters.js'
-import type { AdministeredTopic } from './group-admin.js'
+import type { AdministeredTopic } from './administered-topic.js'
 import {
   type DeadLetterError,
   type DeadLetterFilter,

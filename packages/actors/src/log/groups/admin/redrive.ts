@@ -15,7 +15,7 @@ import type { LogRecord } from '../../read/batch.js'
 import { highWatermark } from '../../read/reader.js'
 import type { DeadLetter } from '../dead-letters.js'
 import { type GroupClient, memberIdentity } from '../group-client.js'
-import type { AdministeredTopic } from './group-admin.js'
+import type { AdministeredTopic } from './administered-topic.js'
 import { type LetterRunOptions, letterMatcher } from './letter-options.js'
 import { Origins } from './origins.js'
 import {

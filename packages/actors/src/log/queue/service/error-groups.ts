@@ -11,9 +11,14 @@ const STATUS =
 /** What else tells a cause, although it has a digit: the error's name, a status in brackets or in JSON, and an exit code. */
 const TELLING =
   /^[A-Z]\w*(?:Error|Exception):|(?<=\()[45]\d\d\)|(?<=(?:status|code)"):[45]\d\d\b|(?<=\bexit(?:ed with)? (?:code|status) )\d{1,3}\b(?!\S*\d)/
+/** So does the server that has failed: after a network error's code, as a host and port, or at the start of a URL. */
+const SERVER =
+  /(?<=\bE(?:CONN[A-Z]+|TIMEDOUT|[A-Z]+UNREACH|NOTFOUND|AI_AGAIN) )(?!\S*@)|(?<=\b(?:to|address:) )[\w.-]+:\d{2,5}(?![\w:])|https?:\/\/[\w.:-]+(?![^\s/"'),;])/
+/** A word begins here, and so does the path of a URL. */
+const START = /(?<![^\s"'(=])|(?<=:\/\/[\w.:-]+)(?=\/)/
 /** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
 const PARTICULAR = new RegExp(
-  `(?<![^\\s"'(=])(?<!${STATUS.source})(?!${TELLING.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`,
+  `(?:${START.source})(?<!${STATUS.source})(?!${TELLING.source}|${SERVER.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`,
   'gi',
 )
 /** A first line such as `Error: ` or `ZodError: [`, after which the message begins. */

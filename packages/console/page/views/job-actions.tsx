@@ -1,0 +1,165 @@
+// The actions on a queue and its jobs.
+
+import type { JSX } from 'preact'
+import type { ShownJob } from '../../dist/index.js'
+import { Action, type Plan } from '../actions.js'
+import { call, type InputOf } from '../calls.js'
+import { counted, shortId } from '../format.js'
+import { useLive } from '../live.js'
+import { Text } from '../parts.js'
+import { type Listing, type Queue, WithError } from './job-parts.js'
+
+/** A sentence for the preview of an action that makes jobs due. */
+function usePauseNote(topic: string): string {
+  const isPaused = useLive().value?.topics.find(({ name }) => name === topic)?.queue?.isPaused
+  return isPaused ? ' The queue is paused, so nothing starts until it is resumed.' : ''
+}
+
+export function JobActions({
+  topic,
+  job: { id, state, isSuspect },
+}: {
+  topic: string
+  job: ShownJob
+}): JSX.Element | null {
+  const pauseNote = usePauseNote(topic)
+  if (state === 'done') return null
+  const name = (
+    <strong>
+      <Text text={shortId(id)} />
+    </strong>
+  )
+  const retrying = {
+    effect: (
+      <p>
+        The job {name} will run again, with all its attempts.{pauseNote}
+      </p>
+    ),
+    run: async () =>
+      (await call('retryJob', { queue: topic, id })).retried
+        ? 'The job is waiting again.'
+        : 'The job was already retried, or removed.',
+  }
+  const cancelling = {
+    effect: (
+      <p>
+        The job {name} will not start again. If it is running, its signal aborts, and it is cancelled once its handler
+        has ended.
+      </p>
+    ),
+    run: async () =>
+      (await call('cancelJob', { queue: topic, id })).cancelled
+        ? 'The job is cancelled.'
+        : 'The job has already finished, or was removed.',
+  }
+  const running = {
+    effect: (
+      <p>
+        The job {name} will be due now, and keeps its attempts.
+        {isSuspect && ' It is a suspect, and may end its worker again.'}
+        {pauseNote}
+      </p>
+    ),
+    run: async () =>
+      (await call('retryDelayedJob', { queue: topic, id })).retried
+        ? 'The job is due now.'
+        : 'The job is no longer delayed.',
+  }
+  return state === 'failed' || state === 'cancelled' ? (
+    <Action label="Retry" title="Retry this job?" topic={topic} plan={() => retrying} />
+  ) : (
+    <span class="actions">
+      {state === 'delayed' && <Action label="Run now" title="Run this job now?" topic={topic} plan={() => running} />}
+      <Action
+        label="Cancel job"
+        dismissLabel="Keep job"
+        title="Cancel this job?"
+        topic={topic}
+        isDestructive
+        plan={() => cancelling}
+      />
+    </span>
+  )
+}
+
+export function RetryDelayedAction({ topic, tenant, error }: Listing): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        All delayed jobs of {tenant === undefined ? topic : 'this tenant'}{' '}
+        {error === undefined ? 'that have a failed attempt or are suspects' : <WithError error={error} />} will be due
+        now. Jobs that were only added for later, or postponed, keep their times.{usePauseNote(topic)}
+      </p>
+    ),
+    run: async () =>
+      `Made ${counted((await call('retryDelayedJobs', { queue: topic, tenant, error })).retried, 'job')} due.`,
+  }
+  return <Action label="Retry now" title="Retry the delayed jobs now?" topic={topic} plan={() => plan} />
+}
+
+export function RetryFilteredAction({ topic, tenant, error }: Listing & { error: string }): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        All failed jobs of {tenant === undefined ? topic : 'this tenant'} <WithError error={error} /> will run again,
+        with all their attempts.{usePauseNote(topic)}
+      </p>
+    ),
+    run: async () =>
+      `Retried ${counted((await call('retryAllJobs', { queue: topic, tenant, error })).retried, 'job')}.`,
+  }
+  return (
+    <Action label="Retry these" title="Retry the jobs with this error?" topic={topic} isPrimary plan={() => plan} />
+  )
+}
+
+export function RemoveAction({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element {
+  const plan = {
+    effect: (
+      <p>
+        The job{' '}
+        <strong>
+          <Text text={shortId(id)} />
+        </strong>{' '}
+        will be {state === 'running' ? 'cancelled and removed' : 'removed'}, and its id becomes free. This cannot be
+        undone.
+      </p>
+    ),
+    run: async () =>
+      (await call('removeJob', { queue: topic, id })).removed ? 'The job is removed.' : 'The job was already removed.',
+  }
+  return <Action label="Remove" title="Remove this job?" topic={topic} isDestructive plan={() => plan} />
+}
+
+export function PauseAction({ queue, isPaused }: Queue): JSX.Element {
+  const label = isPaused ? 'Resume' : 'Pause'
+  const plan = {
+    effect: isPaused ? (
+      <p>The workers of {queue} start its waiting jobs again.</p>
+    ) : (
+      <p>
+        No job of {queue} starts until it is resumed, also after a restart. Running jobs continue, and jobs can be
+        added.
+      </p>
+    ),
+    run: async () => {
+      await call('pauseQueue', { queue, isPaused: !isPaused })
+      return `The queue is ${isPaused ? 'resumed' : 'paused'}.`
+    },
+  }
+  return <Action label={label} title={`${label} this queue?`} topic={queue} plan={() => plan} />
+}
+
+export async function planClear(queue: string, state: InputOf<'clearQueue'>['state']): Promise<Plan> {
+  const { counts, end, countedAt } = await call('queue', { queue })
+  if (counts[state] === 0) return { effect: `No job is ${state} any more.` }
+  return {
+    effect: (
+      <p>
+        <strong>{counted(counts[state], `${state} job`)}</strong> will be removed from {queue}, and their ids become
+        free. This cannot be undone.
+      </p>
+    ),
+    run: async () => `Cleared ${counted((await call('clearQueue', { queue, state, end, countedAt })).cleared, 'job')}.`,
+  }
+}

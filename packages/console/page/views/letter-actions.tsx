@@ -1,0 +1,102 @@
+// The actions on dead letters, and their previews.
+
+import type { JSX } from 'preact'
+import { Action, type Plan } from '../actions.js'
+import { call, type InputOf } from '../calls.js'
+import { count, counted } from '../format.js'
+import { EditLink } from '../forms.js'
+import { Note, Preview, Table, Text } from '../parts.js'
+
+type Choice = Omit<InputOf<'redrive'>, 'limit'>
+
+async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
+  const {
+    count: matching,
+    superseded = 0,
+    errors,
+    groups,
+    ends,
+    letters: [first],
+  } = await call('deadLetters', { ...choice, limit: 1, countsSuperseded: how === 'redrive' })
+  if (matching === 0) return { effect: 'No such dead letter is pending any more.' }
+  const chosen = matching - superseded
+  const left = `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key.`
+  if (chosen === 0) return { effect: left }
+  const check = () => call('planRedrive', { topic: choice.topic, groups })
+  const { missing = [] } = how === 'redrive' ? await check() : {}
+  const letters = <strong>{counted(chosen, 'dead letter')}</strong>
+  const rows = errors
+    .slice(0, 8)
+    .map(({ pattern, topic, group, count: each }) => [
+      <Text key="error" text={pattern} />,
+      <Text key="group" text={`${group} of ${topic}`} />,
+      count(each),
+    ])
+  return {
+    effect: (
+      <>
+        {how === 'redrive' ? (
+          <p>
+            {letters} will be delivered again, each only to the group that failed it, unless its topic is compacted.
+          </p>
+        ) : (
+          <p>
+            {letters} will never be delivered. The records stay in {choice.topic}, but cannot be redriven.
+          </p>
+        )}
+        {superseded > 0 && <p>{left}</p>}
+        {missing.map(({ topic, group, count: each }) => (
+          <p key={`${topic}/${group}`} class="error">
+            <Text
+              text={`The group ${group} of ${topic} no longer exists. Nobody gets its ${counted(each, 'letter')}, unless a group of that name starts again.`}
+            />
+          </p>
+        ))}
+        {matching === 1 && first && (
+          <p class="line">
+            <span class="mono">
+              {first.partition}/{first.offset}
+            </span>
+            <strong>
+              <Text text={first.key?.text ?? ''} />
+            </strong>
+            <Preview shown={first.value} />
+          </p>
+        )}
+        <Table head={['*Error', 'Group', '#Letters']} rows={rows} empty="" />
+        {errors.length > rows.length && <Note>And {counted(errors.length - rows.length, 'other error')}.</Note>}
+      </>
+    ),
+    // `ends` limits the action to the letters in the preview.
+    run: async () => {
+      if (how === 'discard')
+        return `Discarded ${counted((await call('discard', { ...choice, ends })).discarded, 'dead letter')}.`
+      await check()
+      return `Redrove ${counted((await call('redrive', { ...choice, ends })).redriven, 'dead letter')}.`
+    },
+  }
+}
+
+export function LetterActions({ choice, all = '' }: { choice: Choice; all?: string }): JSX.Element {
+  return (
+    <span class="actions">
+      {choice.offset !== undefined && (
+        <EditLink topic={choice.topic} partition={choice.partition} offset={choice.offset} />
+      )}
+      <Action
+        label={`Redrive${all}`}
+        title="Redrive dead letters?"
+        topic={choice.topic}
+        isPrimary={all !== ''}
+        plan={() => planFor('redrive', choice)}
+      />
+      <Action
+        label={`Discard${all}`}
+        title="Discard dead letters?"
+        topic={choice.topic}
+        isDestructive
+        plan={() => planFor('discard', choice)}
+      />
+    </span>
+  )
+}

@@ -1,0 +1,179 @@
+// What the console says during an incident must agree with what the log then does.
+
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { findKey, listenConsole, type Walrus } from 'walrus-log'
+import { hasChromium } from '../../../examples/support/chromium.js'
+import { act, button, clipped, row, sharedBrowser, shows, visit } from './support/browser.js'
+import { call } from './support/http.js'
+import { DAY_MS, openLog, valuesIn } from './support/logs.js'
+
+const browse = sharedBrowser()
+const ONCE = { follow: false }
+
+async function openConsole() {
+  const { walrus } = await openLog()
+  const server = await listenConsole(walrus)
+  onTestFinished(() => server.close())
+  const run = async (name: string, input: object = {}) => {
+    const { result, error } = await call(server.url, name, input)
+    return error ?? result
+  }
+  return { walrus, url: server.url, run }
+}
+
+/** The group `charge` has handled 60 records with distinct keys, except record 10, which waits for a retry. */
+async function handleOutOfOrder(walrus: Walrus): Promise<void> {
+  const topic = await walrus.topic<number>('orders', { codec: 'json' })
+  await Promise.all(Array.from({ length: 60 }, (_, value) => topic.append(value, { key: `k${value}` })))
+  const consumer = topic.consumer('charge')
+  void consumer.each(({ value }) => (value === 10 ? Promise.reject(new Error('later')) : undefined), {
+    retryMs: [DAY_MS],
+  })
+  await expect.poll(async () => (await topic.groups())[0]?.lag).toBe(1)
+  await consumer.close()
+}
+
+/** Gives the group `g` of the topic one dead letter, in `dead`. */
+async function failOne(walrus: Walrus, options: object = {}) {
+  const topic = await walrus.topic<string>('rows', { codec: 'json', ...options })
+  await topic.append('bad', { key: 'k' })
+  await topic.consumer('g', ONCE).each(() => Promise.reject(new Error('no')), { retryMs: [], deadLetters: 'dead' })
+  return topic
+}
+
+test('a record that was handled after one that waits for its retry is not waiting', async () => {
+  const { walrus } = await openLog()
+  await handleOutOfOrder(walrus)
+  const timelines = await Promise.all(['k10', 'k15'].map(async (key) => (await findKey(walrus, key)).timeline))
+  expect(timelines).toMatchObject([[{ waitingFor: ['charge'] }], [{ waitingFor: [] }]])
+})
+
+test("a reset's preview counts no offset that compaction has emptied", async () => {
+  const { walrus, run } = await openConsole()
+  const topic = await walrus.topic<number>('states', { codec: 'json', segmentEntries: 10, durability: 'disk' })
+  for (let value = 0; value < 95; value++) await topic.append(value, { key: `k${value % 5}` })
+  await topic.consumer('g', ONCE).each(() => {})
+  await topic.alter({ cleanup: 'compact' })
+  await expect.poll(() => valuesIn(topic)).toHaveLength(15)
+  const { effect } = await run('planReset', { topic: 'states', group: 'g', to: 'start' })
+  await run('resetGroup', { topic: 'states', group: 'g', to: 'start' })
+  let again = 0
+  await topic.consumer('g', ONCE).each(() => void again++)
+  expect([effect, again]).toEqual([{ again: 15, skipped: 0, isExact: true }, 15])
+})
+
+test('the group that tracks redrives cannot be deleted', async () => {
+  const { walrus, run } = await openConsole()
+  await failOne(walrus)
+  await run('discard', { topic: 'dead' })
+  for (const name of ['planGroupDeletion', 'deleteGroup'])
+    expect(await run(name, { topic: 'dead', group: 'walrus-redrive' })).toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(await run('deadLetters', { topic: 'dead' })).toMatchObject({ pending: 0 })
+})
+
+test("the preview of an edit refuses a compacted topic's letter, as the edit does", async () => {
+  const { walrus, run } = await openConsole()
+  await failOne(walrus, { cleanup: 'compact' })
+  const edit = { topic: 'dead', partition: 0, offset: 0, value: { format: 'text', text: '"good"' } }
+  for (const name of ['planEdit', 'redriveEdited']) expect((await run(name, edit)).message).toContain('compacted topic')
+})
+
+test('a topic that gets its first dead letter after an ordinary record is recognized', { tags: 'deep' }, async () => {
+  const { walrus, run } = await openConsole()
+  await (await walrus.topic('dead', { codec: 'json' })).append('ordinary')
+  await expect.poll(() => run('overview')).toMatchObject({ covered: 1, topics: [{ kind: 'topic' }] })
+  await failOne(walrus)
+  const kindOf = async () => (await run('overview')).topics.find(({ name }: { name: string }) => name === 'dead').kind
+  await expect.poll(kindOf, { interval: 500 }).toBe('dead letters')
+})
+
+describe.skipIf(!hasChromium)('the page', () => {
+  test('previews a reset with the records that were handled out of order', async () => {
+    const { walrus, url } = await openConsole()
+    await handleOutOfOrder(walrus)
+    const page = await browse(`${url}#/group?topic=orders&group=charge`)
+    await page.getByLabel('Move the cursors to').fill('30')
+    await act(page, 'Reset', '30 records again, and skip 1.', 'The cursors are moved.')
+    expect((await (await walrus.topic('orders')).describeGroup('charge')).lag).toBe(30)
+  })
+
+  test('names the sink that holds up a chain of stages', async () => {
+    const { walrus, url } = await openConsole()
+    const names = ['raw', 'parsed', 'enriched', 'rows']
+    const buffers = await Promise.all(names.map((name) => walrus.topic<Uint8Array>(name, { bufferBytes: 1024 })))
+    await buffers[3].consumer('warehouse-writer', { checkpoint: 'manual' }).read(1)
+    for (const [at, group] of ['parse', 'enrich', 'format'].entries()) {
+      const stage = buffers[at].consumer(group)
+      stage.transform(({ value }, transaction) => transaction.append(buffers[at + 1], value)).catch(() => {})
+      await stage.ready()
+    }
+    const producer = buffers[0].producer()
+    const fill = async () => {
+      await producer.append(new Uint8Array(2000)).catch(({ code }) => expect(code).toBe('TOPIC_FULL'))
+      return Promise.all(buffers.map(async (topic) => (await topic.stats()).buffer!.fill >= 1))
+    }
+    await expect.poll(fill).toEqual([true, true, true, true])
+    const page = await browse(url, 1280)
+    const cards = page.locator('.concern')
+    await shows(cards, /^warehouse-writer has stalled, and holds up 3 stages/)
+    expect([await cards.count(), await clipped(page)]).toEqual([1, []])
+    await shows(page.getByRole('region', { name: 'Flow' }), /buffer · \d+% full.*waits for room.*holds up 3 stages/s)
+    await visit(page, 'group?topic=raw&group=parse')
+    await shows(page, 'Its output parsed is full, because warehouse-writer is behind on rows.')
+  })
+
+  test('lists the queue with the most failures first, and opens a group of them as a list', async () => {
+    const { walrus, url } = await openConsole()
+    for (const [name, ports] of [
+      ['a', [1]],
+      ['b', [1]],
+      ['z', [5432, 5432, 6379]],
+    ] as const) {
+      const queue = await walrus.queue<number>(name)
+      queue.work((port) => Promise.reject(new Error(`connect ECONNREFUSED 10.0.0.1:${port}`)), { onFailed() {} })
+      await queue.addAll(ports.map((input) => ({ input })))
+      await expect.poll(() => queue.counts()).toMatchObject({ failed: ports.length })
+    }
+    const page = await browse(url)
+    await shows(page.locator('.concern'), /^3 failed jobs in z.*in a.*in b/s)
+    await shows(page.getByRole('region', { name: 'Queues' }), /\nz\s.*\na\s.*counted in full since/s)
+    await visit(page, 'queue?topic=z&state=failed')
+    await act(row(page, 'By error', '6379'), 'Retry these', '1 failed job', 'Retried 1 job.')
+    await row(page, 'By error', '6379').waitFor()
+    await row(page, 'By error', '5432').getByRole('link').click()
+    await shows(page.getByRole('region', { name: 'Failed jobs' }), /2 jobs(?!.*6379)/s)
+  })
+
+  test('says who would not get a redriven letter, and refuses one for a full buffer', async () => {
+    const { walrus, url } = await openConsole()
+    const topic = await failOne(walrus, { bufferBytes: 1024 })
+    await topic.deleteGroup('g')
+    const page = await browse(`${url}#/record?topic=dead&partition=0&offset=0`)
+    const dialog = page.getByRole('dialog')
+    await button(page.locator('main'), 'Redrive').click()
+    await shows(dialog, /^dead\s.*The group g of rows no longer exists/s)
+    await topic.append('x'.repeat(2000))
+    await expect.poll(async () => (await topic.stats()).buffer!.fill).toBeGreaterThan(1)
+    await button(dialog, 'Redrive').click()
+    await shows(dialog, 'the buffer rows is full')
+    await visit(page, 'topics')
+    await dialog.waitFor({ state: 'hidden' })
+    await shows(page, /rows\s+\d+% full/)
+  })
+
+  test('searches again when the same search is submitted', async () => {
+    const { walrus, url } = await openConsole()
+    const topic = await walrus.topic<string>('rows', { codec: 'json' })
+    const page = await browse(`${url}#/topic?topic=rows&key=late`)
+    await shows(page, 'Complete. 0 found')
+    await topic.append('first', { key: 'late' })
+    await button(page, 'Search').click()
+    await shows(page, 'Complete. 1 found')
+    await page.getByLabel('Find a key').fill('late')
+    await page.getByLabel('Find a key').press('Enter')
+    await shows(page, /Key\s+late.*Complete.*first/s)
+    await topic.append('second', { key: 'late' })
+    await page.getByLabel('Find a key').press('Enter')
+    await shows(page, 'second')
+  })
+})
