@@ -140,7 +140,7 @@ export async function startQueue(walrus: Walrus, atEnd: AtEnd = onTestFinished) 
 
 /** Fails a job of `startOutage`. Of every six, three find the server down, two are refused, and one has an error with markup. */
 export function failMail({ n }: { n: number }): never {
-  if (n % 6 < 3) throw new Error(`server is down: no route from 10.0.0.${n % 200}`)
+  if (n % 6 < 3) throw new Error(`server is down: no route from 10.0.0.${n % 200}:25`)
   if (n % 6 < 5) throw new Error(`no mailbox for customer ${n}\n${'The server has replied at length. '.repeat(20)}`)
   throw new Error('bad <b>template</b> $(x)\u001b[2J')
 }
