@@ -3,6 +3,7 @@ import type { CallOptions } from '../log/common/call-options.js'
 import { awaitEnd } from '../log/common/call-options.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
+import { whenRoom } from '../log/groups/each/outlasting.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../log/handlers/attempts.js'
 import { isNonRetryableAnswer } from '../log/handlers/non-retryable-error.js'
 import type { RoomPacer } from '../log/handlers/room-pacer.js'
@@ -183,6 +184,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     if (this.#end !== undefined) return
     this.#end = end
     this.#finished.abort()
+    this.#pacer.wake()
     this.#changed()
   }
 
@@ -195,9 +197,12 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     const { recordsMax, inFlightMax, checkpoint } = this.#options
     const limit = Math.min(recordsMax * inFlightMax * WINDOW_ROUNDS, checkpoint.every)
     const { signal } = this.#finished
+    const isEnding = (): boolean => signal.aborted
+    const read = (): Promise<LogRecord<Value>[]> => this.#consumer.read({ limit, wait: true, signal })
     try {
       while (this.#end === undefined) {
-        const records = await this.#consumer.read({ limit, wait: true, signal })
+        // A read first commits the records before it.
+        const records = await whenRoom(this.#pacer, isEnding, read)
         if (records.length > 0) await this.#deliver(records)
       }
     } catch (error) {

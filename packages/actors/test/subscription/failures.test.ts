@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { defineActor, defineJournaledActor, NonRetryableError, WalrusError, withTestKit } from '#actors/index.js'
 import { collectAttempts } from '../handlers/kinds.js'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
-import { collectWarnings, FAULTY, fill, inject, numbers, untilHit } from '../transaction/support.js'
+import { collectWarnings, FAULTY, fill, inject, numbers } from '../transaction/support.js'
 
 interface Sink {
   onRecords(records: { value: number }[]): void
@@ -79,7 +79,7 @@ test("each record's attempts are published", () =>
   }, QUIET))
 
 test('a subscription waits while its cursor cannot be written for lack of room', async () => {
-  collectWarnings()
+  const warnings = collectWarnings()
   const directory = temporaryDirectory()
   const walrus = await openLog(directory, { ...FAULTY, ...QUIET })
   const topic = await fill(walrus, 'in', 1)
@@ -89,7 +89,7 @@ test('a subscription waits while its cursor cannot be written for lack of room',
   await topic.caughtUp('g')
   inject(directory, { topic: '__cursors', call: 'write', action: 'ENOSPC' })
   await topic.appendBatch([1, 2, 3])
-  await untilHit(directory)
+  await expect.poll(() => warnings.join()).toContain('waits for room')
   inject(directory)
   expect(await Promise.race([topic.caughtUp('g'), subscription.ended])).toBeUndefined()
   expect([...seen]).toEqual(numbers(4))

@@ -181,7 +181,7 @@ test('stop() does not wait for space in the mailbox of a stuck actor', async () 
   })
   const subscription = new OpenSubscription({
     topic: 't',
-    room: {} as never,
+    room: { wake() {} } as never,
     consumer: {
       read: async () => records,
       putBack: async (given: unknown[]) => void back.push(...given),
