@@ -3,8 +3,11 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { alterTopic, NodeFileSystem } from '@walrus-log/core'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineJournaledActor, partitionOfKey, type Topic, withTestKit } from '#actors/index.js'
+import { WatermarkFollower } from '#actors/log/host/read-only/watermark-follower.js'
+import { TaskPool } from '#actors/log/pool/task-pool.js'
+import { Walrus as Unbundled } from '#actors/walrus/walrus.js'
 import { errorOf, openLog, readAll, temporaryDirectory, workerUrl } from './fixture.js'
 
 const JSON_TOPIC = { codec: 'json', durability: 'os' } as const
@@ -22,6 +25,30 @@ test('a producer in a blocked thread starts to use an added partition', async ()
   const [[count]] = await Promise.all([once(worker, 'message'), topic.alter({ partitions: 2 })])
   await exited
   expect(await valuesOf(topic)).toEqual(Array.from({ length: count }, (_, at) => at))
+})
+
+test('a read-only log reads what was appended to a partition while it was opening that partition', async () => {
+  const directory = temporaryDirectory()
+  const topic = await (await openLog(directory)).topic<number>('trips', JSON_TOPIC)
+  const seen = await (await openLog(directory, { readOnly: true }, Unbundled)).topic<number>('trips')
+  const [viewed, refreshed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const [{ run }, { refresh }] = [TaskPool.prototype, WatermarkFollower.prototype]
+  onTestFinished(() => void vi.restoreAllMocks())
+  // The view of the empty partition arrives only after the read has refreshed the watermarks.
+  vi.spyOn(TaskPool.prototype, 'run').mockImplementation(async function (this: TaskPool, task, options) {
+    const reply = await run.call(this, task, options)
+    if (!(task as { call?: unknown[] }).call?.includes('viewTopic')) return reply
+    viewed.resolve()
+    return refreshed.promise.then(() => reply)
+  })
+  await topic.alter({ partitions: 2 })
+  await viewed.promise
+  await topic.producer({ partition: 1 }).append(1)
+  vi.spyOn(WatermarkFollower.prototype, 'refresh').mockImplementation(async function (this: WatermarkFollower) {
+    await refresh.call(this)
+    setImmediate(refreshed.resolve)
+  })
+  expect(await valuesOf(seen)).toEqual([1])
 })
 
 test('a read-only log picks up partitions that the writer adds, but cannot add any itself', async () => {
