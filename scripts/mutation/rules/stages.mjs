@@ -23,7 +23,7 @@ export const STAGE_RULES = [
     'if («Math.max(to, first) !== Math.max(next, first)»)',
     'false',
   ]),
-  inSinks('a batch is formed anew if the positions have moved', [POSITIONS, 'isChanged = «isMoved»', 'false']),
+  inSinks('a batch is formed again if the positions have moved', [POSITIONS, 'isChanged = «isMoved»', 'false']),
   inSinks("a position lies after its batch's last record", [CALLS, '«last.offset + 1»', 'last.offset']),
   inStage('no other record is blamed', 'one crash is no evidence against a record', [
     BLAME,

@@ -3,7 +3,6 @@ import type { CallOptions } from '../log/common/call-options.js'
 import { awaitEnd } from '../log/common/call-options.js'
 import type { Consumer } from '../log/groups/consumer.js'
 import { type StopOptions, stopDeadlineOf } from '../log/groups/each/each-options.js'
-import { whenRoom } from '../log/groups/each/outlasting.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../log/handlers/attempts.js'
 import { isNonRetryableAnswer } from '../log/handlers/non-retryable-error.js'
 import type { RoomPacer } from '../log/handlers/room-pacer.js'
@@ -121,7 +120,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   #retries = 0
   /** The pause before the failed messages are resent. The first failure chooses it. */
   #pauseMs: number | undefined
-  /** The failed attempts of the messages in hand. */
+  /** The failed attempts of the messages that are being delivered. */
   readonly #failures = new WeakMap<object, number>()
   /** Whether the deadline passed to `stop` has expired. */
   #isCutOff = false
@@ -202,7 +201,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     try {
       while (this.#end === undefined) {
         // A read first commits the records before it.
-        const records = await whenRoom(this.#pacer, isEnding, read)
+        const records = await this.#pacer.whenRoom(isEnding, read)
         if (records.length > 0) await this.#deliver(records)
       }
     } catch (error) {

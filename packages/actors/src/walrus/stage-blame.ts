@@ -11,15 +11,11 @@
 // The verdicts only bridge the time until the failure is in the group's cursor. The crash guard remains for crashes that show no record.
 
 import { WalrusError } from '@walrus-log/core'
+import type { RecordPlace } from '../log/handlers/call-watcher.js'
 
 /** Beyond this, the oldest suspects are forgotten, which costs each of them a crash or two more. */
 const SUSPECTS_MAX = 1000
 const STRIKES_MAX = 2
-
-export interface RecordPlace {
-  partition: number
-  offset: number
-}
 
 /** The call that was running when a thread ended. */
 export interface RunningCall extends RecordPlace {

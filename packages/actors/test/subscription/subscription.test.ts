@@ -8,6 +8,7 @@ import {
   type Walrus,
   WalrusError,
 } from '#actors/index.js'
+import { RoomPacer } from '#actors/log/handlers/room-pacer.js'
 import { ActorSubscription as OpenSubscription } from '#actors/subscription/subscription.js'
 import { checkSubscribeOptions } from '#actors/subscription/subscription-options.js'
 import { measurementsOf } from '#actors/views/measurements.js'
@@ -181,7 +182,7 @@ test('stop() does not wait for space in the mailbox of a stuck actor', async () 
   })
   const subscription = new OpenSubscription({
     topic: 't',
-    room: { wake() {} } as never,
+    room: new RoomPacer({} as never, 'the subscription', 'WALRUS_CONSUMER_FULL'),
     consumer: {
       read: async () => records,
       putBack: async (given: unknown[]) => void back.push(...given),

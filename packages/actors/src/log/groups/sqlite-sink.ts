@@ -1,7 +1,6 @@
 // A handler for `eachBatch` that stores each batch and its positions in one SQLite transaction. It uses only what any handler gets.
 
-import { types } from 'node:util'
-import { invalidOption, shown, WalrusError } from '@walrus-log/core'
+import { invalidOption, isPromise, shown, WalrusError } from '@walrus-log/core'
 import { NonRetryableError } from '../handlers/non-retryable-error.js'
 import type { LogRecord } from '../read/batch.js'
 import type { BatchContext, DeliverBatch } from './each/batch-options.js'
@@ -103,7 +102,7 @@ export function sqliteSink<Value = unknown>(
       database.exec('BEGIN IMMEDIATE')
       move(context)
       const returned: unknown = records.length > 0 && write(records)
-      if (types.isPromise(returned)) {
+      if (isPromise(returned)) {
         misuse = new WalrusError('INVALID_ARGUMENT', `write has returned a promise; it must be ${SYNCHRONOUS}`, {
           field: 'write',
         })

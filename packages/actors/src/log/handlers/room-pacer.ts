@@ -1,6 +1,6 @@
 // Paces one consumer or worker while the log's disk or a buffer is full. That is no fault of a record or job, and may end at any time.
 
-import { lackOfRoomIn } from '../../runtime/lack-of-room.js'
+import { isLackOfRoom, lackOfRoomIn } from '../../runtime/lack-of-room.js'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
 import { clearTimeout, performance, setTimeout } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
@@ -60,6 +60,18 @@ export class RoomPacer {
       }
     })
     return this.#pause
+  }
+
+  /** Repeats a step for as long as it finds no room, unless the handler is ending. */
+  async whenRoom<Result>(isEnding: () => boolean, attempt: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await attempt()
+      } catch (error) {
+        if (isEnding() || !isLackOfRoom(error)) throw error
+        await this.pause(error)
+      }
+    }
   }
 
   wake(): void {

@@ -1,6 +1,6 @@
 // What sinks and the `Batcher` both do around the calls of a `Split`.
 
-import { emitWarning } from '../../runtime/threads/thread-warnings.js'
+import { emitWarning, isWorthWarning } from '../../runtime/threads/thread-warnings.js'
 import type { CallWatcher, RecordPlace } from './call-watcher.js'
 import { summaryOf } from './error-text.js'
 import type { Evidence } from './evidence.js'
@@ -9,8 +9,7 @@ import type { Evidence } from './evidence.js'
 const WARNING_PAUSES_MIN = 4
 
 /** At the 4th and 8th pause, and so on. */
-export const isWarningDue = ({ pauses }: Evidence): boolean =>
-  pauses >= WARNING_PAUSES_MIN && (pauses & (pauses - 1)) === 0
+export const isWarningDue = ({ pauses }: Evidence): boolean => pauses >= WARNING_PAUSES_MIN && isWorthWarning(pauses)
 
 /** Returns how long to pause before the next call. */
 export function pauseForOutage(subject: string, evidence: Evidence, error: unknown): number {

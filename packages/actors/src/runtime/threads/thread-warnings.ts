@@ -27,6 +27,9 @@ export function emitWarning(warning: Warning): void {
   else processWarning(warning.words, warning.code)
 }
 
+/** Whether to warn of a failure that has happened so often in a row: at the 1st, 2nd, 4th, and so on. */
+export const isWorthWarning = (failures: number): boolean => (failures & (failures - 1)) === 0
+
 /** Sets a warning that is emitted together with the error if this thread fails. Pass undefined to clear it. */
 export function warnAtFailure(warning: Warning | undefined): void {
   if (isRelayed) post({ kind: 'walrus-warning-at-failure', warning })

@@ -12,7 +12,7 @@ import { inNoContext } from '../../runtime/async-context.js'
 import { withinDeadline } from '../../runtime/deadline.js'
 import type { HeapLimits } from '../../runtime/heap-limits.js'
 import { spawnFailed } from '../../runtime/threads/module-loader.js'
-import { emitWarning } from '../../runtime/threads/thread-warnings.js'
+import { emitWarning, isWorthWarning } from '../../runtime/threads/thread-warnings.js'
 import { after, setImmediate } from '../../runtime/timers.js'
 import { FLUSH_MS_MAX } from '../../system/threads/flush-spans.js'
 import { BEGIN_MS_MAX, GRACE_MS, LOAD_GRACE_MS, LOAD_MS_MAX, type ModuleUser, STOP_MS_MAX } from '../handler-thread.js'
@@ -157,7 +157,7 @@ export class ModuleProcesses {
         )
         signal.throwIfAborted()
         const failures = this.#failures++
-        if ((failures & (failures - 1)) === 0)
+        if (isWorthWarning(failures))
           this.#warn(`cannot start a process, and keeps trying: ${encodeError(error).message}`)
         const pauseMs = backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX)
         await unlessAborted(signal, new Promise<void>((resolve): Timer => after(pauseMs, resolve)))

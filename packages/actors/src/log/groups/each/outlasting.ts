@@ -1,4 +1,3 @@
-import { isLackOfRoom } from '../../../runtime/lack-of-room.js'
 import { retryThroughOutage } from '../../client/outages.js'
 import type { RoomPacer } from '../../handlers/room-pacer.js'
 import type { EachParts } from './run.js'
@@ -8,20 +7,5 @@ export type Outlast = <Result>(attempt: () => Promise<Result>) => Promise<Result
 /** Returns a function that repeats a step of a run while the disk is full, and through an outage if the consumer follows its topic. */
 export function outlastingFaults({ client, options }: EachParts, room: RoomPacer, isEnding: () => boolean): Outlast {
   return (attempt) =>
-    whenRoom(room, isEnding, () => retryThroughOutage(client, () => options.follow && !isEnding(), attempt))
-}
-
-export async function whenRoom<Result>(
-  room: RoomPacer,
-  isEnding: () => boolean,
-  attempt: () => Promise<Result>,
-): Promise<Result> {
-  for (;;) {
-    try {
-      return await attempt()
-    } catch (error) {
-      if (isEnding() || !isLackOfRoom(error)) throw error
-      await room.pause(error)
-    }
-  }
+    room.whenRoom(isEnding, () => retryThroughOutage(client, () => options.follow && !isEnding(), attempt))
 }

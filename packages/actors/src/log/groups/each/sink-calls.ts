@@ -9,7 +9,7 @@
 //   in a journaled actor, a call's result counts only once the state that the call could see is durable
 
 import { WalrusError } from '@walrus-log/core'
-import { emitWarning } from '../../../runtime/threads/thread-warnings.js'
+import { emitWarning, isWorthWarning } from '../../../runtime/threads/thread-warnings.js'
 import { performance } from '../../../runtime/timers.js'
 import { closedError } from '../../common/errors.js'
 import { type Attempt, publishAttempt, recordAttempts } from '../../handlers/attempts.js'
@@ -319,8 +319,7 @@ export class SinkCalls {
     const name = (): string => this.#nameOf(records)
     const verdict = verdictOf(error, NO_EXCUSE, { attempt, pauseMs: this.#run.options.pauseMs, name })
     if (verdict.kind === 'retry') {
-      // At each power of two.
-      if (attempt > 1 && (attempt & (attempt - 1)) === 0) {
+      if (attempt > 1 && isWorthWarning(attempt)) {
         const words = `${failureWords(name(), attempt, error)}; it is retried, and later records wait`
         emitWarning({ words, code: 'WALRUS_BATCH_FAILING' })
       }
