@@ -1,7 +1,7 @@
 // The list of problems that need attention, most urgent first.
 
 import type { JSX } from 'preact'
-import { type Bottleneck, bottlenecksOf, isFull, waitOf } from './backpressure.js'
+import { type Bottleneck, bottlenecksOf, causedBy, isFull, waitOf } from './backpressure.js'
 import { count, counted, duration, preciseDuration, shortId } from './format.js'
 import type { Backlog, GroupSummary, Live, Overview, TopicSummary } from './live.js'
 import { Icon, type IconName, Text } from './parts.js'
@@ -35,8 +35,7 @@ export const ownerName = ({ member }: Pick<Backlog['owners'][number], 'member'>)
 export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
   const bottlenecks = bottlenecksOf(overview.topics)
   const isExplained = (topic: string, group: string): boolean =>
-    waitOf(bottlenecks, topic, group) !== undefined ||
-    bottlenecks.some((each) => each.stages.length > 0 && each.topic === topic && each.group === group)
+    waitOf(bottlenecks, topic, group) !== undefined || Boolean(causedBy(bottlenecks, topic, group)?.stages.length)
   const concerns = [
     ...ofCluster(cluster),
     ...bottlenecks.map((bottleneck) => ofBottleneck(bottleneck, overview)),
@@ -97,6 +96,7 @@ function ofBottleneck({ topic, group, buffers, stages }: Bottleneck, { topics, k
       summary === undefined || summary.isPaused ? [] : ofGroupDelays(topic, summary, knowsMembers),
       ({ title }) => title,
     ),
+    ...(summary?.error === undefined ? [] : [summary.error]),
     ...(knowsMembers && summary?.members === 0 ? ['It has no members'] : []),
     `Waiting: ${stages.map(({ group }) => group).join(', ')}`,
     `Full: ${buffers.join(', ')}`,
@@ -190,7 +190,16 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
   const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
   const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
   if (summary.isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
+  const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
   if (isPaused) yield { ...common, icon: 'pause', title: `${topic} is paused`, detail }
+  else if (outage !== undefined)
+    yield {
+      ...common,
+      tone: 'bad',
+      icon: 'retry',
+      title: `Every batch of ${topic} fails`,
+      detail: `${detail} ${outage}`,
+    }
   else if (workers?.length === 0 && waitingSeconds > STALLED_SECONDS)
     yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
   else if (waitingSeconds > LATE_SECONDS)
@@ -282,7 +291,7 @@ function* ofGroupFaults(topic: string, { group, blocked, hasNewDrops, dropped = 
 
 /** What a full buffer could also cause. */
 function* ofGroupDelays(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
-  const { group, lag, lagSeconds = 0, isPaused, members, retrying, running } = summary
+  const { group, lag, lagSeconds = 0, isPaused, members, retrying, running, error } = summary
   const isHeld = running !== undefined && (running.isAlone || running.seconds > LATE_SECONDS)
   const common = { tone: 'warning', link: href('group', { topic, group }), size: lag } as const
   const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
@@ -293,7 +302,7 @@ function* ofGroupDelays(topic: string, summary: GroupSummary, knowsMembers: bool
       ...common,
       icon: 'retry',
       title: `${group} is retrying ${counted(retrying, 'record')}`,
-      detail: `${waiting}.`,
+      detail: error === undefined ? `${waiting}.` : `${waiting}. ${error}`,
     }
   else if (lagSeconds > LATE_SECONDS && !isHeld) {
     const detail = `${waiting}${knowsMembers && members === 0 ? ', and the group has no members' : ''}.`

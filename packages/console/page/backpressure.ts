@@ -20,7 +20,7 @@ export interface HeldStage {
   output: string
 }
 
-export const isFull = ({ buffer }: TopicSummary): boolean => buffer !== undefined && buffer.fill >= 1
+export const isFull = ({ buffer }: Pick<TopicSummary, 'buffer'>): boolean => buffer !== undefined && buffer.fill >= 1
 
 export function bottlenecksOf(topics: readonly TopicSummary[]): Bottleneck[] {
   const holders = new Map(topics.filter(isFull).map(({ name, buffer }) => [name, buffer!.slowestGroup]))
@@ -64,3 +64,7 @@ export function waitOf(
   }
   return undefined
 }
+
+/** The bottleneck whose cause is this group. */
+export const causedBy = (bottlenecks: readonly Bottleneck[], topic: string, group: string): Bottleneck | undefined =>
+  bottlenecks.find((each) => each.topic === topic && each.group === group)

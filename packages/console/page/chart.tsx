@@ -69,8 +69,7 @@ export function Plot(props: PlotProps): JSX.Element {
       ticks: { show: false },
       font: '11px system-ui',
     }
-    const clock = (_plot: UPlot, seconds: number[]): string[] =>
-      seconds.map((at) => timeText(at * 1000).slice(11, isBars ? 16 : 19))
+    const clock = (seconds: number): string => timeText(seconds * 1000).slice(11, isBars ? 16 : 19)
     const shadeUnknown = (drawn: UPlot): void => {
       const { left, top, width, height } = drawn.bbox
       const known = drawn.valToPos(latest.current.knownFrom ?? 0, 'x', true) - left
@@ -80,9 +79,7 @@ export function Plot(props: PlotProps): JSX.Element {
     const showHovered = ({ cursor: { idx: index } }: UPlot): void => {
       const { data, describe = (at: number) => format(data[1][at] ?? 0) } = latest.current
       const seconds = index == null ? undefined : data[0][index]
-      setHovered(
-        seconds === undefined ? '' : `${timeText(seconds * 1000).slice(11, isBars ? 16 : 19)}: ${describe(index!)}`,
-      )
+      setHovered(seconds === undefined ? '' : `${clock(seconds)}: ${describe(index!)}`)
     }
     const options: UPlot.Options = {
       ...{
@@ -97,7 +94,7 @@ export function Plot(props: PlotProps): JSX.Element {
         y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, mostMin)] },
       },
       axes: [
-        { ...axis, space: isBars ? 70 : 100, size: 28, values: clock },
+        { ...axis, space: isBars ? 70 : 100, size: 28, values: (_plot, ticks) => ticks.map(clock) },
         {
           ...axis,
           size: steps === TIME_STEPS ? 76 : 56,

@@ -3,7 +3,7 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { groupNeedsAttention, isStalled, needsAttention } from './attention.js'
-import { type Bottleneck, bottlenecksOf, waitOf } from './backpressure.js'
+import { type Bottleneck, bottlenecksOf, causedBy, isFull, waitOf } from './backpressure.js'
 import { compact, counted, duration, percent, rate, visible } from './format.js'
 import { BOX_HEIGHT, fit, flowsOf, type Link, largest } from './layout.js'
 import { type GroupSummary, type Live, type TopicSummary, useLive, VIEW_OF_KIND } from './live.js'
@@ -93,7 +93,7 @@ function topicBox(
     return queue ? { ...box, figure, detail, tone, trend: [] } : { ...box, figure: '…', detail: 'queue', trend: [] }
   }
   if (buffer !== undefined)
-    return { ...box, detail: `buffer · ${percent(buffer.fill)} full`, tone: buffer.fill >= 1 ? 'warning' : 'plain' }
+    return { ...box, detail: `buffer · ${percent(buffer.fill)} full`, tone: isFull({ buffer }) ? 'warning' : 'plain' }
   if (isStalled(backlog)) return { ...box, detail: `${compact(backlog.messages)} waiting`, tone: 'bad' }
   if (reminders?.failing) return { ...box, detail: counted(reminders.failing, 'failing reminder'), tone: 'bad' }
   if (reminders?.overdue) return { ...box, detail: counted(reminders.overdue, 'overdue reminder'), tone: 'warning' }
@@ -115,7 +115,7 @@ function groupBox(topic: string, summary: GroupSummary, history: Live['history']
           .map(({ topics }) => topics.get(topic)?.groups?.find((each) => each.group === group)?.rate ?? 0),
   }
   if (waitOf(bottlenecks, topic, group) !== undefined) return { ...box, detail: 'waits for room', tone: 'plain' }
-  const held = bottlenecks.find((each) => each.topic === topic && each.group === group)?.stages.length
+  const held = causedBy(bottlenecks, topic, group)?.stages.length
   if (held === undefined) return box
   return {
     ...box,
@@ -135,7 +135,7 @@ function graphOf(topics: TopicSummary[], { history, value }: Live): { boxes: Box
     ),
   )
   for (const { name, groups = [], buffer } of topics) {
-    const holder = buffer !== undefined && buffer.fill >= 1 ? buffer.slowestGroup : null
+    const holder = isFull({ buffer }) ? buffer!.slowestGroup : null
     const troubled = groups.filter(
       (each) => groupNeedsAttention(each) || each.group === holder || failing.has(`${name}/${each.group}`),
     )

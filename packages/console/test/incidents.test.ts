@@ -1,11 +1,14 @@
 // What the console says during an incident must agree with what the log then does.
 
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { findKey, listenConsole, type Walrus } from 'walrus-log'
+import { Cluster, findKey, listenConsole, Walrus } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
+import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
+import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { act, button, clipped, row, sharedBrowser, shows, visit } from './support/browser.js'
 import { call } from './support/http.js'
 import { DAY_MS, openLog, valuesIn } from './support/logs.js'
+import { shared } from './support/shared.js'
 
 const browse = sharedBrowser()
 const ONCE = { follow: false }
@@ -19,6 +22,42 @@ async function openConsole() {
     return error ?? result
   }
   return { walrus, url: server.url, run }
+}
+
+async function serve(walrus: Walrus, viewer: Walrus): Promise<{ walrus: Walrus; url: string }> {
+  const server = await listenConsole(viewer)
+  onTestFinished(() => server.close())
+  return { walrus, url: server.url }
+}
+
+const nodes = shared(async (atEnd) => {
+  const started = new NodeProcesses(atEnd)
+  await started.startAll(3)
+  return started
+})
+
+/** Where there are several openers, the console has one of its own, and so sees nothing of the application directly. */
+const PLACES = {
+  'a plain log': openConsole,
+  async 'a shared log'() {
+    const dir = temporaryDirectory()
+    const open = async (): Promise<Walrus> => {
+      const walrus = await Walrus.open(dir, { shared: true, onEvent() {} })
+      onTestFinished(() => walrus.close())
+      return walrus
+    }
+    return serve(await open(), await open())
+  },
+  async 'three nodes'() {
+    const addresses = (await nodes()).addresses()
+    const [walrus, viewer] = await Promise.all([Cluster.connect(addresses), Cluster.connect(addresses)])
+    onTestFinished(async () => {
+      await walrus.close()
+      for (const { name } of await viewer.topics()) await viewer.deleteTopic(name)
+      await viewer.close()
+    })
+    return serve(walrus, viewer)
+  },
 }
 
 /** The group `charge` has handled 60 records with distinct keys, except record 10, which waits for a retry. */
@@ -78,6 +117,39 @@ test("the preview of an edit refuses a compacted topic's letter, as the edit doe
   for (const name of ['planEdit', 'redriveEdited']) expect((await run(name, edit)).message).toContain('compacted topic')
 })
 
+test("two groups' letters of a compacted topic are all redriven, however far apart they are", async () => {
+  const { walrus } = await openLog()
+  const topic = await walrus.topic<number>('states', { codec: 'json', cleanup: 'compact' })
+  await Promise.all(Array.from({ length: 150 }, (_, value) => topic.append(value, { key: `k${value}` })))
+  for (const group of ['g', 'other'])
+    await topic.consumer(group, ONCE).each(() => Promise.reject(new Error('no')), { parallel: 50, deadLetters: 'dead' })
+  const dead = await walrus.topic('dead')
+  for (const dryRun of [true, false]) expect(await dead.redrive({ dryRun })).toEqual({ redriven: 300, skipped: 0 })
+  expect(await valuesIn(topic)).toHaveLength(300)
+})
+
+test('a redrive that fills a buffer stops, and the next one repeats no letter', async () => {
+  const { walrus } = await openLog()
+  const topic = await walrus.topic<string>('rows', { bufferBytes: 20_000, codec: 'utf8' })
+  const values = Array.from({ length: 60 }, (_, at) => String(at).padStart(1000))
+  const failing = topic.consumer('g')
+  void failing.each(() => Promise.reject(new Error('no')), { deadLetters: 'dead' })
+  for (const value of values) await walrus.transaction((tx) => tx.append(topic, value))
+  await topic.caughtUp('g')
+  await failing.close()
+  const dead = await walrus.topic('dead')
+  await expect(dead.redrive({ waitMs: 50 })).rejects.toThrow(
+    /rows\/0 .* slowest group is "g".* after the first \d+ are/,
+  )
+  await expect(dead.redrive({ dryRun: true, waitMs: 50 })).rejects.toMatchObject({ code: 'TOPIC_FULL' })
+  const handled: string[] = []
+  await using consumer = topic.consumer('g')
+  void consumer.each(({ value }) => void handled.push(value))
+  await dead.redrive()
+  await topic.caughtUp('g')
+  expect(handled).toEqual(values)
+})
+
 test('a topic that gets its first dead letter after an ordinary record is recognized', { tags: 'deep' }, async () => {
   const { walrus, run } = await openConsole()
   await (await walrus.topic('dead', { codec: 'json' })).append('ordinary')
@@ -87,9 +159,9 @@ test('a topic that gets its first dead letter after an ordinary record is recogn
   await expect.poll(kindOf, { interval: 500 }).toBe('dead letters')
 })
 
-describe.skipIf(!hasChromium)('the page', () => {
+describe.skipIf(!hasChromium).for(Object.entries(PLACES))('the page of %s', ([, open]) => {
   test('previews a reset with the records that were handled out of order', async () => {
-    const { walrus, url } = await openConsole()
+    const { walrus, url } = await open()
     await handleOutOfOrder(walrus)
     const page = await browse(`${url}#/group?topic=orders&group=charge`)
     await page.getByLabel('Move the cursors to').fill('30')
@@ -98,7 +170,7 @@ describe.skipIf(!hasChromium)('the page', () => {
   })
 
   test('names the sink that holds up a chain of stages', async () => {
-    const { walrus, url } = await openConsole()
+    const { walrus, url } = await open()
     const names = ['raw', 'parsed', 'enriched', 'rows']
     const buffers = await Promise.all(names.map((name) => walrus.topic<Uint8Array>(name, { bufferBytes: 1024 })))
     await buffers[3].consumer('warehouse-writer', { checkpoint: 'manual' }).read(1)
@@ -123,7 +195,7 @@ describe.skipIf(!hasChromium)('the page', () => {
   })
 
   test('lists the queue with the most failures first, and opens a group of them as a list', async () => {
-    const { walrus, url } = await openConsole()
+    const { walrus, url } = await open()
     for (const [name, ports] of [
       ['a', [1]],
       ['b', [1]],
@@ -143,7 +215,9 @@ describe.skipIf(!hasChromium)('the page', () => {
     await row(page, 'By error', '5432').getByRole('link').click()
     await shows(page.getByRole('region', { name: 'Failed jobs' }), /2 jobs(?!.*6379)/s)
   })
+})
 
+describe.skipIf(!hasChromium)('the page', () => {
   test('says who would not get a redriven letter, and refuses one for a full buffer', async () => {
     const { walrus, url } = await openConsole()
     const topic = await failOne(walrus, { bufferBytes: 1024 })
@@ -155,10 +229,51 @@ describe.skipIf(!hasChromium)('the page', () => {
     await topic.append('x'.repeat(2000))
     await expect.poll(async () => (await topic.stats()).buffer!.fill).toBeGreaterThan(1)
     await button(dialog, 'Redrive').click()
-    await shows(dialog, 'the buffer rows is full')
+    await shows(dialog, 'rows/0 has reached its share of bufferBytes')
     await visit(page, 'topics')
     await dialog.waitFor({ state: 'hidden' })
     await shows(page, /rows\s+\d+% full/)
+  })
+
+  test('does not promise to fail a record whose consumer has no dead letters', async () => {
+    const { walrus, url } = await openConsole()
+    const topic = await walrus.topic<string>('rows', { codec: 'json' })
+    await topic.append('bad')
+    await using consumer = topic.consumer('g')
+    void consumer.each(() => Promise.reject(new Error('no')), { retryMs: [DAY_MS] })
+    await consumer.ready()
+    const page = await browse(`${url}#/group?topic=rows&group=g`)
+    await button(page.locator('main'), 'Fail now').click()
+    await shows(page.getByRole('dialog'), 'offset 0 of partition 0 of rows cannot become a dead letter')
+    expect(await button(page.getByRole('dialog'), 'Fail now').isDisabled()).toBe(true)
+  })
+
+  test("trims a job's id, keeps the span in the URL and the focus in the filter, and says that the queue is paused", async () => {
+    const { walrus, url } = await openConsole()
+    const queue = await walrus.queue<number>('q')
+    await queue.add(1, { id: 'later', afterMs: DAY_MS })
+    await queue.add(2, { id: 'bad' })
+    const worker = queue.work(() => Promise.reject(new Error('no paper')), { onFailed() {} })
+    await expect(queue.result('bad')).rejects.toThrow('no paper')
+    await worker.close()
+    await queue.pause()
+    const page = await browse(`${url}#/queue?topic=q&state=failed`)
+    await page.getByText('Last day').click()
+    await expect.poll(() => page.url()).toContain('span=')
+    await page.getByLabel('Filter by error').fill('paper')
+    await page.keyboard.press('Enter')
+    await shows(page.getByRole('region', { name: 'Failed jobs' }), /1 job\s+Retry these/)
+    expect(await page.evaluate('document.activeElement.value')).toBe('paper')
+    await act(
+      page.getByRole('region', { name: 'Failed jobs' }),
+      'Retry these',
+      /1 failed job of q.*is paused/s,
+      'Retried 1 job.',
+    )
+    await page.getByLabel('Find a job by its id').fill(' later ')
+    await page.keyboard.press('Enter')
+    await shows(page, /later.*delayed/s)
+    await act(page, 'Run now', 'The queue is paused', 'The job is due now.')
   })
 
   test('searches again when the same search is submitted', async () => {

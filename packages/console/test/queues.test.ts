@@ -552,7 +552,7 @@ describe.skipIf(!hasChromium)('the page', () => {
       ['', /1 failed job.*Running jobs\s+1/s],
       ['queues', /^Queues.*reports/s],
       ['queue?topic=reports&state=failed', /no <b>paper.*Limits/s],
-      ['queue?topic=reports&state=failed&tenant=acme&after=9-8', /Retry these.*Page 3/s],
+      ['queue?topic=reports&state=failed&tenant=acme&after=9_9000000000000-8_9000000000000', /Retry these.*Page 3/s],
       ['queue?topic=reports&state=failed&error=paper', /Durations.*whose error contains.*Retry these/s],
       ['job?topic=reports&id=failed', /acme.*Stack/s],
       ['find?key=failed', /Complete\..*Job\s+in/s],

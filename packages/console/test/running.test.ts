@@ -42,7 +42,10 @@ describe.skipIf(!hasChromium)('the page', () => {
     const page = await open((await openStuck(180_000)).url)
     const concerns = page.getByRole('region', { name: 'Needs attention' }).getByRole('listitem')
     await shows(concerns.first(), /Record 0\/0 has run for 3 min.*mailer.*hanging@example\.org.*process \d+/s)
-    await shows(concerns.last(), /mailer is retrying 1 record\s+2 records of mails are waiting\.$/)
+    await shows(
+      concerns.last(),
+      /mailer is retrying 1 record\s+2 records of mails are waiting\. Error: 421: the mail server is busy, try again later$/,
+    )
   })
 
   test('and the command say that a suspect of a crash runs alone', async () => {

@@ -1,4 +1,5 @@
 import type { LogNode, LogSnapshot } from '../log/stats/stats.js'
+import type { HandlerProcess } from '../runtime/handler-processes.js'
 import { addressKey } from './kernel/address.js'
 import type { UndeliveredCounts } from './kernel/events.js'
 import type { ActorRef } from './kernel/ref.js'
@@ -34,6 +35,8 @@ export interface ThreadSnapshot {
   busyMs: number
   /** Unanswered asks sent by this thread. */
   asksInFlight: number
+  /** The child processes that this thread's handlers have started. */
+  processes: HandlerProcess[]
 }
 
 /** Counts of records since the subscription began. */
@@ -65,6 +68,7 @@ export interface SubscriptionSnapshot extends SubscriptionStats {
 /** One thread's part of the system snapshot. */
 export interface PartSnapshot extends KernelSnapshot {
   subscriptions: SubscriptionSnapshot[]
+  processes: HandlerProcess[]
 }
 
 /** A subscription, as the subscribing thread reports it. */
@@ -125,6 +129,7 @@ function threadOf({ thread, name, kind, loop, answer }: ThreadAnswer): ThreadSna
     handled: answer?.handled ?? 0,
     busyMs: answer?.busyMs ?? 0,
     asksInFlight: answer?.asksInFlight ?? 0,
+    processes: answer?.processes ?? [],
   }
 }
 

@@ -1,4 +1,5 @@
 import { FailureWarnings, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { handlerProcesses } from '../runtime/handler-processes.js'
 import { simulation } from '../runtime/simulation.js'
 import { emitWarning, reportedErrors } from '../runtime/threads/thread-warnings.js'
 import type { ActorEvent } from './kernel/events.js'
@@ -76,7 +77,11 @@ export class SystemPart {
 
   snapshot(): PartSnapshot {
     const subscriptions = [...this.#subscriptions].map((subscription) => subscription.snapshot())
-    return { ...this.kernel.snapshot(), subscriptions }
+    return {
+      ...this.kernel.snapshot(),
+      subscriptions,
+      processes: Array.from(handlerProcesses, (describe) => describe()),
+    }
   }
 
   /** Lists a subscription in this thread's snapshots until it ends. */

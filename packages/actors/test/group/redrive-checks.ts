@@ -48,8 +48,8 @@ export async function checkCompactedLetters(walrus: Walrus, wait: Wait): Promise
   await docs.append('b2', { key: 'b' })
   await docs.append(null, { key: 'c' })
   const dead = await walrus.topic<string>('docs.dead')
-  const { letters, ...list } = await dead.deadLetters({ countsSuperseded: true })
-  expect(list).toMatchObject({ count: 3, superseded: 2 })
+  const { letters } = await dead.deadLetters()
+  expect(await wait(dead.redrive({ dryRun: true }))).toEqual({ redriven: 1, skipped: 0, superseded: 2 })
   const edit = dead.redrive({ offset: letters[0].record.offset, value: 'edited' })
   await expect(wait(edit)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'value' })
 

@@ -119,19 +119,23 @@ async function change(
   const { stdout, stderr } = context
   const { limit, dryRun, json } = options
   const performing = { stderr, signal: context.interruptible() }
-  let [done, skipped, superseded] = [0, 0, 0]
-  if (dryRun) {
-    const input = { topic, ...choiceOf(options), limit: 0, countsSuperseded: how === 'redrive' }
-    const list = await perform('deadLetters', input, options, performing)
-    superseded = list.superseded ?? 0
-    done = Math.min(list.count - superseded, limit ?? list.count)
-    if (!json) showLetters(topic, list, stdout)
-  } else {
-    const report = await perform(how, { topic, ...choiceOf(options), limit }, options, performing)
-    done = 'redriven' in report ? report.redriven : report.discarded
-    skipped = report.skipped
-    superseded = ('redriven' in report && report.superseded) || 0
-  }
+  const input = { topic, ...choiceOf(options), limit }
+  const plan = dryRun
+    ? await perform(how === 'redrive' ? 'planRedrive' : 'planDiscard', input, options, performing)
+    : undefined
+  const report = plan?.report ?? (await perform(how, input, options, performing))
+  const {
+    redriven: done,
+    skipped,
+    superseded = 0,
+  } = 'redriven' in report ? report : { ...report, redriven: report.discarded }
+  if (plan !== undefined && !json) showLetters(topic, { ...plan.list, letters: [] }, stdout)
+  for (const missing of plan !== undefined && 'missing' in plan ? plan.missing : [])
+    stderr.line(
+      printable(
+        `the group ${missing.group} of ${missing.topic} no longer exists, so nobody gets its ${counted(missing.count, 'letter')} unless a group of that name starts again`,
+      ),
+    )
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
   if (superseded > 0)
     stderr.line(

@@ -34,7 +34,7 @@ export function queuesLines(queues: readonly QueueDescription[], stdout: Output)
       .filter(({ isDiskFull }) => isDiskFull)
       .map(({ queue }) => `The disk of ${queue} is full, so adds are refused`),
     ...queues.flatMap(overlongLines),
-    ...queues.flatMap(blockedLines),
+    ...queues.flatMap(workerLines),
     ...(queues.some(({ workers }) => workers === undefined)
       ? ['Workers are not stored in the files; an application with listenConsole or a shared log reports them']
       : []),
@@ -50,12 +50,12 @@ function overlongLines({ queue, oldestRunning: oldest, usualSeconds }: QueueDesc
   return [printable(`Job ${oldest.id ?? '(damaged)'} of ${queue} has run for ${timeLeft(oldest.seconds!)}${usual}`)]
 }
 
-const blockedLines = ({ queue, workers = [] }: QueueDescription): string[] =>
-  workers.flatMap((worker) =>
-    worker.blockedSeconds === undefined
-      ? []
-      : `The worker of ${queue} in ${processText(worker)} has been blocked for ${timeLeft(worker.blockedSeconds)}`,
-  )
+const workerLines = ({ queue, workers = [] }: QueueDescription): string[] =>
+  workers.flatMap(({ blockedSeconds, outage, ...worker }) => {
+    const name = `The worker of ${queue} in ${processText(worker)}`
+    if (blockedSeconds !== undefined) return `${name} has been blocked for ${timeLeft(blockedSeconds)}`
+    return outage === undefined ? [] : `${name} fails in every call: ${printable(outage.split('\n', 1)[0])}`
+  })
 
 const processText = ({ host, pid }: { host: string | null; pid: number | null }): string =>
   host === null ? 'an unknown process' : printable(`process ${pid} on ${host}`)

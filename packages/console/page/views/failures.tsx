@@ -7,6 +7,7 @@ import { call, type Loaded, type OutputOf, usePolling } from '../calls.js'
 import { count, counted, shortId } from '../format.js'
 import { Await, Card, Note, Preview, Table, Text, Time } from '../parts.js'
 import { href } from '../route.js'
+import { pauseNoteOf } from './job-actions.js'
 
 type Queue = OutputOf<'queue'>
 
@@ -69,7 +70,7 @@ async function planRetry(choice: Choice): Promise<Plan> {
               </strong>
             </>
           )}{' '}
-          will run again, with all {jobs === 1 ? 'its' : 'their'} attempts.
+          will run again, with all {jobs === 1 ? 'its' : 'their'} attempts.{await pauseNoteOf(queue)}
         </p>
         <Table
           isComplete={others === 0}

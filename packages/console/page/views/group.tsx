@@ -105,6 +105,7 @@ export const outputLinks = (outputs: readonly string[]): JSX.Element[] =>
   ))
 
 const IN_FLIGHT_SHOWN = 100
+const IN_FLIGHT_AT_ONCE = 20
 
 function InFlight(name: Name): JSX.Element {
   const loaded = useCall('inFlight', { ...name, limit: IN_FLIGHT_SHOWN }, 2000)
@@ -145,6 +146,7 @@ function InFlight(name: Name): JSX.Element {
         {({ records, blocked }) => (
           <Table
             isComplete={isComplete}
+            rowsAtOnce={IN_FLIGHT_AT_ONCE}
             head={[
               'Record',
               'Key',
@@ -174,7 +176,7 @@ function InFlight(name: Name): JSX.Element {
                 </Badge>,
                 attempt,
                 startedAt === null ? '–' : <Time key="started" ms={startedAt} isRelative />,
-                dueAt === null ? '–' : <Time key="due" ms={dueAt} isRelative />,
+                dueAt === null ? '–' : dueAt <= Date.now() ? 'due' : <Time key="due" ms={dueAt} isRelative />,
                 member?.pid ?? '–',
                 member && (
                   <div key="actions" class="actions">
@@ -191,7 +193,11 @@ function InFlight(name: Name): JSX.Element {
                       title="Fail this record now?"
                       topic={topic}
                       isDestructive
-                      plan={() => plan('failNow', partition, offset, value)}
+                      plan={() =>
+                        call('planFailNow', { ...name, partition, offset }).then(() =>
+                          plan('failNow', partition, offset, value),
+                        )
+                      }
                     />
                   </div>
                 ),

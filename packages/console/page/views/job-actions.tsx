@@ -5,13 +5,12 @@ import type { ShownJob } from '../../dist/index.js'
 import { Action, type Plan } from '../actions.js'
 import { call, type InputOf } from '../calls.js'
 import { counted, shortId } from '../format.js'
-import { useLive } from '../live.js'
 import { Text } from '../parts.js'
 import { type Listing, type Queue, WithError } from './job-parts.js'
 
 /** A sentence for the preview of an action that makes jobs due. */
-function usePauseNote(topic: string): string {
-  const isPaused = useLive().value?.topics.find(({ name }) => name === topic)?.queue?.isPaused
+export async function pauseNoteOf(queue: string): Promise<string> {
+  const { isPaused } = await call('queue', { queue })
   return isPaused ? ' The queue is paused, so nothing starts until it is resumed.' : ''
 }
 
@@ -22,24 +21,23 @@ export function JobActions({
   topic: string
   job: ShownJob
 }): JSX.Element | null {
-  const pauseNote = usePauseNote(topic)
   if (state === 'done') return null
   const name = (
     <strong>
       <Text text={shortId(id)} />
     </strong>
   )
-  const retrying = {
+  const retrying = async (): Promise<Plan> => ({
     effect: (
       <p>
-        The job {name} will run again, with all its attempts.{pauseNote}
+        The job {name} will run again, with all its attempts.{await pauseNoteOf(topic)}
       </p>
     ),
     run: async () =>
       (await call('retryJob', { queue: topic, id })).retried
         ? 'The job is waiting again.'
         : 'The job was already retried, or removed.',
-  }
+  })
   const cancelling = {
     effect: (
       <p>
@@ -52,24 +50,24 @@ export function JobActions({
         ? 'The job is cancelled.'
         : 'The job has already finished, or was removed.',
   }
-  const running = {
+  const running = async (): Promise<Plan> => ({
     effect: (
       <p>
         The job {name} will be due now, and keeps its attempts.
         {isSuspect && ' It is a suspect, and may end its worker again.'}
-        {pauseNote}
+        {await pauseNoteOf(topic)}
       </p>
     ),
     run: async () =>
       (await call('retryDelayedJob', { queue: topic, id })).retried
         ? 'The job is due now.'
         : 'The job is no longer delayed.',
-  }
+  })
   return state === 'failed' || state === 'cancelled' ? (
-    <Action label="Retry" title="Retry this job?" topic={topic} plan={() => retrying} />
+    <Action label="Retry" title="Retry this job?" topic={topic} plan={retrying} />
   ) : (
     <span class="actions">
-      {state === 'delayed' && <Action label="Run now" title="Run this job now?" topic={topic} plan={() => running} />}
+      {state === 'delayed' && <Action label="Run now" title="Run this job now?" topic={topic} plan={running} />}
       <Action
         label="Cancel job"
         dismissLabel="Keep job"
@@ -83,34 +81,43 @@ export function JobActions({
 }
 
 export function RetryDelayedAction({ topic, tenant, error }: Listing): JSX.Element {
-  const plan = {
-    effect: (
-      <p>
-        All delayed jobs of {tenant === undefined ? topic : 'this tenant'}{' '}
-        {error === undefined ? 'that have a failed attempt or are suspects' : <WithError error={error} />} will be due
-        now. Jobs that were only added for later, or postponed, keep their times.{usePauseNote(topic)}
-      </p>
-    ),
-    run: async () =>
-      `Made ${counted((await call('retryDelayedJobs', { queue: topic, tenant, error })).retried, 'job')} due.`,
+  const choice = { queue: topic, tenant, error }
+  const plan = async (): Promise<Plan> => {
+    const { count } = await call('planRetryJobs', { ...choice, delayed: true })
+    const others = 'Jobs that were only added for later, or postponed, keep their times.'
+    if (count === 0) return { effect: `No such job waits for a retry. ${others}` }
+    return {
+      effect: (
+        <p>
+          <strong>{counted(count, 'delayed job')}</strong> of {tenant === undefined ? topic : 'this tenant'}{' '}
+          {error === undefined ? 'with a failed attempt or a crash' : <WithError error={error} />} will be due now.{' '}
+          {others}
+          {await pauseNoteOf(topic)}
+        </p>
+      ),
+      run: async () => `Made ${counted((await call('retryDelayedJobs', choice)).retried, 'job')} due.`,
+    }
   }
-  return <Action label="Retry now" title="Retry the delayed jobs now?" topic={topic} plan={() => plan} />
+  return <Action label="Retry now" title="Retry the delayed jobs now?" topic={topic} plan={plan} />
 }
 
 export function RetryFilteredAction({ topic, tenant, error }: Listing & { error: string }): JSX.Element {
-  const plan = {
-    effect: (
-      <p>
-        All failed jobs of {tenant === undefined ? topic : 'this tenant'} <WithError error={error} /> will run again,
-        with all their attempts.{usePauseNote(topic)}
-      </p>
-    ),
-    run: async () =>
-      `Retried ${counted((await call('retryAllJobs', { queue: topic, tenant, error })).retried, 'job')}.`,
+  const choice = { queue: topic, tenant, error }
+  const plan = async (): Promise<Plan> => {
+    const { count, ...limits } = await call('planRetryJobs', choice)
+    if (count === 0) return { effect: 'No such job is failed any more.' }
+    return {
+      effect: (
+        <p>
+          <strong>{counted(count, 'failed job')}</strong> of {tenant === undefined ? topic : 'this tenant'}{' '}
+          <WithError error={error} /> will run again, with all {count === 1 ? 'its' : 'their'} attempts.
+          {await pauseNoteOf(topic)}
+        </p>
+      ),
+      run: async () => `Retried ${counted((await call('retryJobs', { ...choice, ...limits })).retried, 'job')}.`,
+    }
   }
-  return (
-    <Action label="Retry these" title="Retry the jobs with this error?" topic={topic} isPrimary plan={() => plan} />
-  )
+  return <Action label="Retry these" title="Retry the jobs with this error?" topic={topic} isPrimary plan={plan} />
 }
 
 export function RemoveAction({ topic, job: { id, state } }: { topic: string; job: ShownJob }): JSX.Element {

@@ -13,9 +13,9 @@ import { CANCELLING, hasErrors, JobLink, JobPreview, type Listing, POLL_MS, STAT
 const SEARCH_POLL_MS = 15_000
 const PAGE_JOBS = 25
 
-function Pages({ ends, next, ...params }: Listing & { next: number | undefined }): JSX.Element | null {
+function Pages({ ends, next, ...params }: Listing & { next: string | undefined }): JSX.Element | null {
   if (ends.length === 0 && next === undefined) return null
-  const link = (label: string, to: number[]): JSX.Element => (
+  const link = (label: string, to: string[]): JSX.Element => (
     <a
       class="button"
       href={href('queue', { ...params, after: to.join('-') || undefined })}
@@ -39,6 +39,7 @@ function Pages({ ends, next, ...params }: Listing & { next: number | undefined }
 export function Jobs(listing: Listing): JSX.Element {
   const { topic, state, tenant, error, pattern, ends } = listing
   const variants = listing.variants?.match(/\d{1,15}/g)?.map(Number)
+  const [after, afterAt] = ends.at(-1)?.split('_').map(Number) ?? []
   const input = {
     queue: topic,
     state,
@@ -46,13 +47,17 @@ export function Jobs(listing: Listing): JSX.Element {
     error,
     pattern,
     variants,
-    after: ends.at(-1),
+    byTime: state !== 'waiting',
+    after,
+    afterAt,
     limit: PAGE_JOBS,
     isBrief: true,
   }
   const loaded = useCall('jobPage', input, (error ?? pattern) === undefined ? POLL_MS : SEARCH_POLL_MS)
   // A filtered list has no count, and so no Clear, which would take the other jobs too.
-  const { count: all = 0, next } = loaded.value ?? {}
+  const { count: all = 0, next: nextJob, nextAt = 0 } = loaded.value ?? {}
+  const next = nextJob === undefined ? undefined : `${nextJob}_${nextAt}`
+  const [, time] = STATES[state]
   const hasTenants = tenant === undefined && loaded.value?.jobs.some((job) => job.tenant !== undefined)
   const isComplete = ends.length === 0 && next === undefined
   return (
@@ -62,7 +67,7 @@ export function Jobs(listing: Listing): JSX.Element {
         <span class="actions">
           {isComplete
             ? (tenant ?? error ?? pattern) !== undefined && loaded.value && counted(loaded.value.jobs.length, 'job')
-            : `by when they were added, ${STATES[state][1] === 'Finished' ? 'newest' : 'oldest'} first`}
+            : `${time === 'Finished' ? 'newest' : time === 'Due' ? 'soonest' : 'oldest'} first`}
           {state === 'delayed' && Boolean(loaded.value?.jobs.length) && <RetryDelayedAction {...listing} />}
           {state === 'failed' && error !== undefined && Boolean(loaded.value?.jobs.length) && (
             <RetryFilteredAction {...listing} error={error} />
@@ -86,8 +91,7 @@ export function Jobs(listing: Listing): JSX.Element {
             head={[
               'Id',
               ...(hasTenants ? ['Tenant'] : []),
-              'Added',
-              ...(state === 'waiting' ? [] : [STATES[state][1]]),
+              time,
               '#Attempts',
               hasErrors(state) ? '*Error and input' : '*Input',
               '',
@@ -104,10 +108,7 @@ export function Jobs(listing: Listing): JSX.Element {
                     ),
                   ]
                 : []),
-              <Time key="added" ms={job.addedAt} isRelative />,
-              ...(state === 'waiting'
-                ? []
-                : [<Time key="time" ms={job.finishedAt ?? job.startedAt ?? job.dueAt ?? job.addedAt} isRelative />]),
+              <Time key="time" ms={job.finishedAt ?? job.startedAt ?? job.dueAt ?? job.addedAt} isRelative />,
               count(job.attempts),
               <span key="input" class="stack">
                 {job.isCancelling && <Badge tone="warning">{CANCELLING}</Badge>}

@@ -19,8 +19,8 @@ export interface Listing {
   /** A group of failed jobs: its pattern, and its variants with `-` between them. */
   pattern: string | undefined
   variants: string | undefined
-  /** Where each page up to this one ends. A list can only be read forwards, so the URL holds the way back. */
-  ends: number[]
+  /** Where each page up to this one ends, as `NUMBER_TIME`. A list can only be read forwards, so the URL holds the way back. */
+  ends: string[]
 }
 
 export const CANCELLING = 'cancelled, but its handler has not ended'

@@ -2,28 +2,31 @@
 
 import type { JSX } from 'preact'
 import { Action, type Plan } from '../actions.js'
-import { call, type InputOf } from '../calls.js'
+import { call, type InputOf, type OutputOf } from '../calls.js'
 import { count, counted } from '../format.js'
 import { EditLink } from '../forms.js'
 import { Note, Preview, Table, Text } from '../parts.js'
 
-type Choice = Omit<InputOf<'redrive'>, 'limit'>
+type Choice = Omit<InputOf<'redrive'>, 'limit' | 'waitMs'>
+
+/** A buffer that takes no letter for this long is stalled, and not merely busy. */
+const WAIT_MS = 5000
 
 async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
+  const plan: OutputOf<'planRedrive' | 'planDiscard'> =
+    how === 'redrive' ? await call('planRedrive', { ...choice, waitMs: WAIT_MS }) : await call('planDiscard', choice)
   const {
     count: matching,
-    superseded = 0,
     errors,
-    groups,
     ends,
     letters: [first],
-  } = await call('deadLetters', { ...choice, limit: 1, countsSuperseded: how === 'redrive' })
+  } = plan.list
   if (matching === 0) return { effect: 'No such dead letter is pending any more.' }
-  const chosen = matching - superseded
+  const { redriven: chosen, superseded = 0 } =
+    'redriven' in plan.report ? plan.report : { redriven: plan.report.discarded }
+  const missing = 'missing' in plan ? plan.missing : []
   const left = `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key.`
   if (chosen === 0) return { effect: left }
-  const check = () => call('planRedrive', { topic: choice.topic, groups })
-  const { missing = [] } = how === 'redrive' ? await check() : {}
   const letters = <strong>{counted(chosen, 'dead letter')}</strong>
   const rows = errors
     .slice(0, 8)
@@ -71,8 +74,7 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
     run: async () => {
       if (how === 'discard')
         return `Discarded ${counted((await call('discard', { ...choice, ends })).discarded, 'dead letter')}.`
-      await check()
-      return `Redrove ${counted((await call('redrive', { ...choice, ends })).redriven, 'dead letter')}.`
+      return `Redrove ${counted((await call('redrive', { ...choice, ends, waitMs: WAIT_MS })).redriven, 'dead letter')}.`
     },
   }
 }

@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact'
 import { Attention, concernsOf } from '../attention.js'
+import { isFull } from '../backpressure.js'
 import { Diagram, drawnTopics, topicsInFlow } from '../diagram.js'
 import { count, counted, duration, percent, rate, size } from '../format.js'
 import { lettersOfGroup, type TopicSummary, upTo, useLive, VIEW_OF_KIND } from '../live.js'
@@ -158,7 +159,7 @@ export const TopicsView = ({ filter }: Params): JSX.Element => (
       <>
         <a href={href(VIEW_OF_KIND[kind], { topic: name })}>{name}</a>{' '}
         {(kind === 'entities' || kind === 'queue') && <Badge tone="info">{kind}</Badge>}
-        {buffer && <Badge tone={buffer.fill >= 1 ? 'warning' : 'plain'}>{percent(buffer.fill)} full</Badge>}
+        {buffer && <Badge tone={isFull({ buffer }) ? 'warning' : 'plain'}>{percent(buffer.fill)} full</Badge>}
         {backlog && <Badge>{count(backlog.messages)} waiting</Badge>}
         {letters && (
           <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>

@@ -22,6 +22,12 @@ function trimField({ currentTarget: field }: { currentTarget: HTMLInputElement }
   field.value = field.value.trim()
 }
 
+function WorkerState({ blockedSeconds, outage, running }: NonNullable<Queue['workers']>[number]): JSX.Element {
+  if (blockedSeconds !== undefined) return <Badge tone="bad">{`blocked for ${duration(blockedSeconds)}`}</Badge>
+  if (outage !== undefined) return <Badge tone="bad">every batch fails</Badge>
+  return <span>{running > 0 ? 'busy' : 'idle'}</span>
+}
+
 function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element {
   return (
     <Card title="Workers" aside={workers && count(workers.length)}>
@@ -42,24 +48,24 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
       )}
       <Table
         isComplete
-        head={['*Worker', 'State', '#Running', '#Parallel']}
+        head={['*Worker', 'State', '#Running jobs', '#At most']}
         empty={workers ? 'The queue has no worker.' : 'Workers and progress are not stored in the files.'}
         rows={(workers ?? []).map((worker) => [
           <Text key="name" text={processOf(worker)} />,
-          worker.blockedSeconds === undefined ? (
-            worker.running > 0 ? (
-              'busy'
-            ) : (
-              'idle'
-            )
-          ) : (
-            <Badge key="state" tone="bad">{`blocked for ${duration(worker.blockedSeconds)}`}</Badge>
-          ),
+          <WorkerState key="state" {...worker} />,
           count(worker.running),
           count(worker.parallel),
         ])}
       />
     </Card>
+  )
+}
+
+function Outage({ workers }: Queue): JSX.Element | null {
+  const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
+  if (outage === undefined) return null
+  return (
+    <Failure error={{ message: `Every batch fails, so the worker pauses, and no job loses an attempt. ${outage}` }} />
   )
 }
 
@@ -91,7 +97,7 @@ export function QueueView(params: Params): JSX.Element {
   const filters = useRef<HTMLFormElement>(null)
   // The fields follow the URL, and keep the focus.
   useEffect(() => filters.current?.reset(), [tenant, error])
-  const ends = (after.match(/\d{1,15}/g) ?? []).map(Number)
+  const ends = after.match(/\d{1,15}_\d{1,15}(?:\.\d+)?/g) ?? []
   return (
     <>
       <Heading kind="Queue" title={topic}>
@@ -105,6 +111,7 @@ export function QueueView(params: Params): JSX.Element {
             {queue.isDiskFull && (
               <Failure error={{ message: 'The disk is full, so adds are refused. Free some space, or clear jobs.' }} />
             )}
+            <Outage {...queue} />
             {queue.isFull && <Failure error={{ message: `The index is full. ${FULL}` }} />}
             {queue.workers?.some(({ blockedSeconds }) => blockedSeconds) && (
               <Failure error={{ message: 'A worker is blocked. The list of workers, below, names its process.' }} />

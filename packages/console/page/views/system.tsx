@@ -73,6 +73,26 @@ export const ProcessView = (): JSX.Element => (
   </>
 )
 
+const Children = ({
+  processes,
+}: {
+  processes: (Own['threads'][number]['processes'][number] & { thread: number })[]
+}): JSX.Element | null =>
+  processes.length === 0 ? null : (
+    <Card title="Child processes">
+      <Table
+        isComplete
+        head={['#Process', '*Handler', '#Thread', 'State', '#Calls']}
+        empty=""
+        rows={processes.map(({ pid, handler, thread, state, calls }) => [
+          pid,
+          <Text key="handler" text={handler} />,
+          ...[thread, state, count(calls)],
+        ])}
+      />
+    </Card>
+  )
+
 const Actors = ({ own: { threads, actors } }: { own: Own }): JSX.Element => (
   <>
     <Card title="Threads">
@@ -89,6 +109,9 @@ const Actors = ({ own: { threads, actors } }: { own: Own }): JSX.Element => (
         ])}
       />
     </Card>
+    <Children
+      processes={threads.flatMap(({ thread, processes = [] }) => processes.map((each) => ({ ...each, thread })))}
+    />
     <Card title="Actors" aside="of each parent, the 20 children with the fullest mailboxes">
       <Table
         head={['*Actor', '#Thread', 'State', '#Mailbox', '#Messages', '#Restarts']}

@@ -65,6 +65,11 @@ export const GROUP_OPERATIONS = {
   retryNow: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, group, ...record }) => ({
     isDone: await (await existingTopic(walrus, topic)).retryNow(group, record, { signal }),
   })),
+  /** Rejects if `failNow` would. */
+  planFailNow: operation({ prefersWriter: true }, RECORD, async ({ walrus, signal }, { topic, group, ...record }) => {
+    await (await existingTopic(walrus, topic)).planFailNow(group, record, { signal })
+    return null
+  }),
   failNow: operation({ isAction: true }, RECORD, async ({ walrus, signal }, { topic, group, ...record }) => ({
     isDone: await (await existingTopic(walrus, topic)).failNow(group, record, { signal }),
   })),

@@ -1,11 +1,20 @@
 // Operations on dead letters.
 
-import type { DeadLetterList, Topic, Walrus } from '@walrus-log/actors'
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { DeadLetterList, DiscardReport, RedriveReport, Topic } from '@walrus-log/actors'
+import { systemErrorCode } from '@walrus-log/core'
 import { decodeShown } from '../records/decode.js'
 import { attempt, showRecord } from '../records/shown.js'
 import * as z from '../schema.js'
-import { existingTopic, flag, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
+import {
+  type Context,
+  existingTopic,
+  operation,
+  optionalText,
+  optionalWhole,
+  text,
+  whole,
+  wholeUpTo,
+} from './operation.js'
 
 const CHOICE = {
   topic: text,
@@ -20,6 +29,30 @@ const CHOICE = {
   ends: z.array(whole).optional().describe('an array of offsets'),
 }
 
+const CHANGE = { ...CHOICE, limit: optionalWhole }
+const REDRIVE = { ...CHANGE, waitMs: optionalWhole }
+
+async function listLetters(
+  { walrus, signal, decode }: Context,
+  {
+    topic: name,
+    source,
+    lengthMax,
+    ...filter
+  }: z.output<z.ZodObject<typeof CHOICE>> & {
+    limit: number
+    examineMax?: number | undefined
+    lengthMax?: number | undefined
+  },
+) {
+  const topic = await existingTopic(walrus, name)
+  const { letters, ...list } = await topic.deadLetters({ ...filter, topic: source, signal })
+  const shown = letters.map(({ record }) => showRecord(record, topic.config.codec, lengthMax))
+  await decodeShown(decode, topic, shown, lengthMax)
+  return { ...list, letters: shown }
+}
+
+/** A plan is a dry run of its action, with a list of the chosen letters. Its `ends` limit the action to those. */
 export const LETTER_OPERATIONS = {
   deadLetters: operation(
     {},
@@ -28,67 +61,54 @@ export const LETTER_OPERATIONS = {
       limit: wholeUpTo(10_000, 100),
       examineMax: optionalWhole,
       lengthMax: optionalWhole,
-      countsSuperseded: flag,
     },
-    async ({ walrus, signal, decode }, { topic: name, source, lengthMax, ...filter }) => {
-      const topic = await existingTopic(walrus, name)
-      const { letters, ...list } = await topic.deadLetters({ ...filter, topic: source, signal })
-      const shown = letters.map(({ record }) => showRecord(record, topic.config.codec, lengthMax))
-      await decodeShown(decode, topic, shown, lengthMax)
-      return { ...list, letters: shown }
-    },
+    listLetters,
   ),
-  /** Rejects if a redrive of these groups' letters would be refused, or would have to wait. Resolves to the groups that no longer exist. */
-  planRedrive: operation(
-    { prefersWriter: true },
-    { topic: text, groups: z.array(z.strictObject({ topic: text, group: text, count: whole })) },
-    async ({ walrus, signal }, { topic, groups }) => {
-      const { bufferBytes } = (await existingTopic(walrus, topic)).config
-      const missing: DeadLetterList['groups'] = []
-      for (const [origin, own] of Map.groupBy(groups, (each) => each.topic)) {
-        // The letters of a buffer may exceed their origin's limit.
-        const readers = await readersOf(walrus, origin, Boolean(bufferBytes), signal)
-        for (const each of own) if (readers?.includes(each.group) === false) missing.push(each)
-      }
-      return { missing }
-    },
-  ),
-  redrive: operation(
-    { isAction: true },
-    { ...CHOICE, limit: optionalWhole },
-    async ({ walrus, signal }, { topic, source, ...filter }) =>
-      (await existingTopic(walrus, topic)).redrive({ ...filter, topic: source, signal }),
-  ),
-  discard: operation(
-    { isAction: true },
-    { ...CHOICE, limit: optionalWhole },
-    async ({ walrus, signal }, { topic, source, ...filter }) =>
-      (await existingTopic(walrus, topic)).discard({ ...filter, topic: source, signal }),
-  ),
+  /** `missing` has the groups that no longer exist, so that nobody gets their letters. */
+  planRedrive: operation({ prefersWriter: true }, REDRIVE, async (context, { limit, waitMs, ...choice }) => {
+    const list = await listLetters(context, { ...choice, limit: 1 })
+    const report = await redrive(context, { ...choice, ends: choice.ends ?? list.ends, limit, waitMs }, true)
+    const missing: DeadLetterList['groups'] = []
+    for (const [origin, own] of Map.groupBy(list.groups, (each) => each.topic)) {
+      const readers = await readersOf(context, origin)
+      for (const each of own) if (readers?.includes(each.group) === false) missing.push(each)
+    }
+    return { list, report, missing }
+  }),
+  redrive: operation({ isAction: true }, REDRIVE, redrive),
+  planDiscard: operation({}, CHANGE, async (context, { limit, ...choice }) => {
+    const list = await listLetters(context, { ...choice, limit: 1 })
+    return { list, report: await discard(context, { ...choice, ends: choice.ends ?? list.ends, limit }, true) }
+  }),
+  discard: operation({ isAction: true }, CHANGE, discard),
 }
 
-/** The groups of a topic that letters return to. Undefined if the caller may not list them, or if letters are not meant for one of them. */
-async function readersOf(
-  walrus: Walrus,
-  name: string,
-  mayBeFull: boolean,
-  signal: AbortSignal,
-): Promise<string[] | undefined> {
+async function redrive(
+  { walrus, signal }: Context,
+  { topic, source, ...filter }: z.output<z.ZodObject<typeof REDRIVE>>,
+  dryRun = false,
+): Promise<RedriveReport> {
+  return (await existingTopic(walrus, topic)).redrive({ ...filter, topic: source, dryRun, signal })
+}
+
+async function discard(
+  { walrus, signal }: Context,
+  { topic, source, ...filter }: z.output<z.ZodObject<typeof CHANGE>>,
+  dryRun = false,
+): Promise<DiscardReport> {
+  return (await existingTopic(walrus, topic)).discard({ ...filter, topic: source, dryRun, signal })
+}
+
+/** The groups of a topic that letters return to. Undefined if the topic is gone, the caller may not list them, or letters are not meant for one of them. */
+async function readersOf({ walrus, signal }: Context, name: string): Promise<string[] | undefined> {
   try {
     const origin = await existingTopic(walrus, name)
-    const { bufferBytes, owner, cleanup } = origin.config
-    const buffer = bufferBytes && !mayBeFull ? (await origin.stats()).buffer : undefined
-    if (buffer !== undefined && buffer.fill >= 1) {
-      const until = buffer.slowestGroup === null ? 'a group reads it' : `${buffer.slowestGroup} has caught up`
-      throw new WalrusError('TOPIC_FULL', `the buffer ${name} is full; redrive its letters once ${until}`, {
-        topic: name,
-      })
-    }
+    const { owner, cleanup } = origin.config
     return owner === 'queue' || cleanup === 'compact'
       ? undefined
       : (await origin.groups({ signal })).map(({ group }) => group)
   } catch (error) {
-    if (systemErrorCode(error) !== 'FORBIDDEN') throw error
+    if (!['FORBIDDEN', 'UNKNOWN_TOPIC'].includes(systemErrorCode(error))) throw error
     return undefined
   }
 }

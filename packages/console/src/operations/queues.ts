@@ -34,10 +34,13 @@ interface DescribedWorker {
   /** `host` and `pid` are null for a moment after a takeover. */
   host: string | null
   pid: number | null
+  /** How many jobs it takes at once. With `workBatch`, those of all its calls count. */
   parallel: number
   running: number
   /** Set if its thread has not answered for at least 5 s. An idle worker is noticed only by repeated descriptions. */
   blockedSeconds?: number
+  /** The last error, while every call of its `workBatch` fails. */
+  outage?: string
 }
 
 /** A queue's attempts by minute. Its service has been counting since `sinceMs`. */
@@ -104,7 +107,7 @@ const OVERLONG_SECONDS_DEFAULT = 300
 
 /**
  * Once the list is long, values are cut to previews. With `isBrief`, large jobs shorten the list, because the page asks again every few seconds.
- * `next` is the `after` of the next page, if there is one. A selection of the jobs is not counted.
+ * `byTime` orders by the time of the state. `next` and `nextAt` are the `after` and `afterAt` of the next page, if there is one. A selection of the jobs is not counted.
  */
 const listJobs = operation(
   LOOK,
@@ -112,33 +115,39 @@ const listJobs = operation(
     ...{ queue: text, state: z.enum([...CLEARABLE, 'running']), limit: wholeUpTo(10_000, 100) },
     ...{ tenant: optionalText, error: optionalText, ...GROUP },
     ...{ after: optionalWhole, lengthMax: optionalWhole, isBrief: flag },
+    ...{ byTime: flag, afterAt: z.number().optional() },
   },
-  async ({ walrus, signal, decode }, { queue: name, state, limit, after, lengthMax, isBrief, ...choice }) => {
-    const { tenant, error, pattern: group, variants } = choice
-    const options = { signal, tenant, error, group, variants }
+  async ({ walrus, signal, decode }, { queue: name, state, limit, after, afterAt, lengthMax, isBrief, ...choice }) => {
+    const { tenant, error, pattern: group, variants, byTime } = choice
+    const options = { signal, tenant, error, group, variants, byTime }
     const queue = await existingQueue(walrus, name)
     const jobs: ShownJob[] = []
     let [left, idsLeft] = [LIST_LENGTH_MAX, LIST_LENGTH_MAX]
-    let last: number | undefined
-    for await (const page of queue.admin.pages(state, limit, { ...options, after })) {
+    let last: { after: number; afterMs: number } | undefined
+    for await (const page of queue.admin.pages(state, limit, { ...options, after, afterMs: afterAt })) {
       const showing = page.map((sent) => {
         const shown = showJob(queue, queue.admin.storedOf(sent), decode, lengthWithin(left, lengthMax))
         const [id = '', , , input] = sent.record ?? []
         for (const part of [input, sent.saved, ...(Array.isArray(sent.note) ? sent.note : [sent.note])])
           left -= Math.min(part?.length ?? 0, lengthMax ?? 0)
         idsLeft -= id.length
-        last = sent.job
+        last = { after: sent.job, afterMs: sent.timeMs }
         return shown
       })
       pushAll(jobs, await Promise.all(showing))
       if (isBrief || idsLeft < 0) break
     }
-    const hasMore = last !== undefined && !(await queue.admin.pages(state, 1, { ...options, after: last }).next()).done
+    const hasMore = last !== undefined && !(await queue.admin.pages(state, 1, { ...options, ...last }).next()).done
     const count =
       (tenant ?? error ?? group) === undefined
         ? Math.max((await queue.counts({ signal }))[state], jobs.length)
         : undefined
-    return { count, jobs, next: hasMore ? last : undefined }
+    return {
+      count,
+      jobs,
+      next: hasMore ? last!.after : undefined,
+      nextAt: hasMore && byTime ? last!.afterMs : undefined,
+    }
   },
 )
 
@@ -189,14 +198,23 @@ export const QUEUE_OPERATIONS = {
   retryJob: operation(CHANGE, JOB, async ({ walrus, signal }, { queue, id }) => ({
     retried: await (await existingQueue(walrus, queue)).retry(id, { signal }),
   })),
-  /** `end` and `countedAt` are from `failures`, and spare the jobs that have failed since. */
+  /** Counts the jobs of `retryJobs` by an error's text, or with `delayed` those of `retryDelayedJobs`. */
+  planRetryJobs: operation(
+    LOOK,
+    { queue: text, error: optionalText, tenant: optionalText, delayed: flag },
+    async ({ walrus, signal }, { queue, ...choice }) => {
+      const { count, seen, nowMs } = await (await existingQueue(walrus, queue)).admin.planRetry({ ...choice, signal })
+      return { count, end: seen, countedAt: nowMs }
+    },
+  ),
+  /** `end` and `countedAt` are from `failures` or `planRetryJobs`, and spare the jobs that have failed since. */
   retryJobs: operation(
     CHANGE,
-    { queue: text, ...GROUP, tenant: optionalText, end: whole, countedAt: z.number() },
-    async ({ walrus, signal }, { queue: name, pattern: group, variants, tenant, end, countedAt }) => {
+    { queue: text, ...GROUP, error: optionalText, tenant: optionalText, end: whole, countedAt: z.number() },
+    async ({ walrus, signal }, { queue: name, pattern: group, variants, error, tenant, end, countedAt }) => {
       const queue = await existingQueue(walrus, name)
       return {
-        retried: await queue.admin.retryCounted({ group, variants, tenant }, end, countedAt, { signal }),
+        retried: await queue.admin.retryCounted({ group, variants, error, tenant }, end, countedAt, { signal }),
       }
     },
   ),

@@ -63,6 +63,8 @@ export interface GroupSummary
   retrying: number
   /** In a group that lags: the record that runs alone, or else the one that has been running longest. */
   running?: RunningRecord | undefined
+  /** In a group that lags: the last error of its oldest record that waits for a retry. */
+  error?: string | undefined
   rate?: number | undefined
   /** The entity type to which the group delivers its records. */
   entities?: string | undefined
@@ -293,9 +295,7 @@ export class Survey {
         blocked: longestBlocked(members),
         entities: members.map(({ name }) => /^entities (\S+)$/.exec(name ?? '')?.[1]).find(Boolean),
       }))
-    summary.groups = await Promise.all(
-      summaries.map(async (each) => ({ ...each, running: await runningOf(entry, each) })),
-    )
+    summary.groups = await Promise.all(summaries.map(async (each) => ({ ...each, ...(await inFlightOf(entry, each)) })))
   }
 
   async #count(entry: Entry, topic: Topic<unknown>, redriveLag: number | undefined): Promise<void> {
@@ -331,17 +331,25 @@ export class Survey {
 }
 
 /** Never rejects. Does not ask a group with a blocked member, because the round would wait for its answer. */
-async function runningOf({ topic, forbidden }: Entry, summary: GroupSummary): Promise<RunningRecord | undefined> {
+async function inFlightOf(
+  { topic, forbidden }: Entry,
+  summary: GroupSummary,
+): Promise<Pick<GroupSummary, 'running' | 'error'> | undefined> {
   const { group, members, blocked, lagSeconds = 0 } = summary
   if (members === 0 || blocked || lagSeconds < ASKING_LAG_SECONDS || forbidden.has(group)) return undefined
   try {
-    const running = (await topic!.inFlight(group, { limit: IN_FLIGHT_LIMIT_MAX }))
+    const records = await topic!.inFlight(group, { limit: IN_FLIGHT_LIMIT_MAX })
+    const error = records.find((each) => each.error !== null)?.error?.split('\n', 1)[0]
+    const running = records
       .filter(({ state }) => state === 'running')
       .sort((one, other) => one.startedAt! - other.startedAt!)
-    if (running.length === 0) return undefined
+    if (running.length === 0) return { error }
     const { partition, offset, key, member, startedAt, isAlone } = running.find(({ isAlone }) => isAlone) ?? running[0]
     const seconds = Math.max(Date.now() - startedAt!, 0) / 1000
-    return { partition, offset, key: key && showBytes(key), member, seconds, ...(isAlone && { isAlone }) }
+    return {
+      error,
+      running: { partition, offset, key: key && showBytes(key), member, seconds, ...(isAlone && { isAlone }) },
+    }
   } catch (error) {
     if (systemErrorCode(error) === 'FORBIDDEN') forbidden.add(group)
     return undefined
@@ -390,7 +398,7 @@ function weightOf({ summary }: Entry): number {
     buffer?.bytes ||
     queue?.counts.waiting ||
     queue?.oldestRunning?.isOverlong ||
-    queue?.workers?.some(({ blockedSeconds }) => blockedSeconds) ||
+    queue?.workers?.some(({ blockedSeconds, outage }) => blockedSeconds ?? outage) ||
     groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)

@@ -105,6 +105,8 @@ export class OpenRecords<Item> {
   #end: number
   #failed: number
   #dead: number
+  /** The records that an outage has postponed. */
+  #postponed: WeakSet<Delivery<Item>> | undefined
 
   constructor(partition: number, generation: number, { offset, marks }: Cursor, dueMsMax = Number.POSITIVE_INFINITY) {
     this.partition = partition
@@ -207,6 +209,14 @@ export class OpenRecords<Item> {
     this.#touch(delivery)
   }
 
+  /** Makes the cursor list a record among its retries, although it has lost no attempt. The next consumer starts it at once. */
+  postponed(delivery: Delivery<Item>): void {
+    this.#postponed ??= new WeakSet()
+    if (this.#postponed.has(delivery)) return
+    this.#postponed.add(delivery)
+    this.#touch(delivery)
+  }
+
   /** Call when the record has failed its last attempt and is in the dead-letter topic. */
   deadLettered(delivery: Delivery<Item>): void {
     this.#failed++
@@ -266,6 +276,7 @@ export class OpenRecords<Item> {
       if (open[open.length - 1] === each.offset) open[open.length - 1]++
       else open.push(each.offset, each.offset + 1)
       if (each.tries > 0) retries.push(each.offset, each.tries, each.dueMs)
+      else if (this.#postponed?.has(each)) retries.push(each.offset, 0, 0)
       if (each.suspicion !== 0 && each.suspicion !== SIFTED)
         suspects.push(each.offset, SUSPICION_CODES[each.level + Number(each.isMarked)])
     }

@@ -8,7 +8,7 @@ export interface Attempt {
   attempt: number
   /** How it has ended. Only a job can be `'cancelled'`. A process cannot report its own crash. */
   outcome: 'done' | 'retried' | 'failed' | 'postponed' | 'released' | 'cancelled'
-  /** How long it took, in milliseconds. In a batch, that includes the wait for the batch. It is 0 if a job has failed without a call, as after its fifth crash. */
+  /** The handler's own time, in milliseconds. In a batch, it is that of the last call with this job or record. It is 0 if a job has failed without a call, as after its fifth crash. */
   durationMs: number
   /** What was thrown, if the outcome is `'failed'` or `'retried'`. From another thread or process, it is a copy without its class. */
   error?: unknown

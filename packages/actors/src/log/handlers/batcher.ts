@@ -72,6 +72,7 @@ export class Batcher<Item extends BatchItem, Result = never> {
   #running = 0
   #picks = 0
   #isGathering = false
+  #outageError: unknown
   #pausedUntilMs = 0
   /** After an outage, batches grow again from one item. Otherwise an item that causes outages would never be alone. */
   #size: number
@@ -105,6 +106,11 @@ export class Batcher<Item extends BatchItem, Result = never> {
 
   isAborted(item: Item): boolean {
     return this.#entries.get(item)?.aborted !== undefined
+  }
+
+  /** The last error of an outage that lasts. */
+  get outage(): { error: unknown } | undefined {
+    return this.#evidence.isOutage ? { error: this.#outageError } : undefined
   }
 
   reconsider(): void {
@@ -221,6 +227,7 @@ export class Batcher<Item extends BatchItem, Result = never> {
     // The engine then offers other items, one of which may succeed.
     const pauseMs = pauseForOutage(this.#engine.subject, this.#evidence, error)
     this.#pausedUntilMs = performance.now() + pauseMs
+    this.#outageError = error
     if (this.#evidence.isOutage) {
       this.#size = 1
       this.#reject(split.head[0], new Outage(DOUBT_PAUSES * pauseMs, split.error))

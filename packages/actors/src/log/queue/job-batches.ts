@@ -1,7 +1,10 @@
 // `queue.workBatch` is `work` with many jobs at once, which a `Batcher` joins. The service still grants each job, by its tenant and priority.
 
+import { performance } from '../../runtime/timers.js'
 import type { BatchLimits } from '../handlers/batch-limits.js'
 import { Batcher, type BatchItem, type Part } from '../handlers/batcher.js'
+import { CallTimer } from '../handlers/call-timer.js'
+import { errorText } from '../handlers/error-text.js'
 import { excuseOf, hasCode } from '../handlers/verdict.js'
 import { callWorkBatch, type EncodedJob, type EncodedResults } from './batch-context.js'
 import type { HandlerThreads, JobCaller, JobRun, RunHost } from './job-run.js'
@@ -11,6 +14,7 @@ import type { WorkBatch } from './work-batch.js'
 interface Item extends BatchItem {
   readonly job: EncodedJob
   readonly isSuspect: boolean
+  readonly callTimer: CallTimer
 }
 
 type Result = Uint8Array | null | Error
@@ -50,17 +54,24 @@ export class JobBatches implements JobCaller {
   }
 
   async call(run: JobRun, input: Uint8Array | null): Promise<Result> {
-    const { id, tenant, attempt, isSuspect } = run
+    const { id, tenant, attempt, isSuspect, callTimer } = run
     const item = {
       id: String(run.job),
       attempt,
       bytes: input?.length ?? 0,
       job: { id, tenant, attempt, input },
       isSuspect,
+      callTimer,
     }
     const added = this.#batcher.add(item)
     run.onAbort = () => this.#batcher.abort(item, run.signal.reason)
     return (await added) ?? null
+  }
+
+  /** See `TakeRequest`. */
+  get outage(): string | undefined {
+    const { outage } = this.#batcher
+    return outage && errorText(outage.error)
   }
 
   /** Call when the worker begins to close. */
@@ -72,12 +83,17 @@ export class JobBatches implements JobCaller {
     const { codec, walrus, watch, topic } = this.#host
     const handle = this.#handle
     const jobs = items.map(({ job }) => job)
-    if (typeof handle !== 'function') return handle.callBatch(jobs, signal)
+    const startTimers = (nowMs = performance.now()): void => {
+      for (const { callTimer } of items) callTimer.start(nowMs)
+    }
+    if (typeof handle !== 'function') return handle.callBatch(jobs, signal, startTimers)
     // No single job is blamed if the batch blocks the thread, and neither is a job that runs beside it.
     const call: Watched = { job: 0, wordAt: -1, name: `a batch of queue ${topic}`, excusedMs: 0, blockedMs: 0 }
-    watch.begin(call)
+    startTimers(watch.begin(call))
     try {
-      return await callWorkBatch(handle, codec, jobs, { signal, walrus })
+      const called = callWorkBatch(handle, codec, jobs, { signal, walrus })
+      CallTimer.yieldedTogether(items.map(({ callTimer }) => callTimer))
+      return await called
     } finally {
       watch.end(call)
     }

@@ -107,11 +107,29 @@ export class JobRetries {
     if (this.#service.client.isReadOnly) throw readOnlyError('changing a queue')
     let total = 0
     const { seen } = await ask(this.#service, { op: 'counts' }, { signal })
+    for await (const tried of this.#delayedAfterAttempt(seen, options))
+      total += await this.#retryDelayed(tried, { signal })
+    return total
+  }
+
+  /** Counts the jobs that `retryAll` would take now. `seen` and `nowMs` are for `retryCounted`. */
+  async plan(options: JobsOptions & RetryJobOptions): Promise<{ count: number; seen: number; nowMs: number }> {
+    const { delayed, ...choice } = checkRetryAllOptions(options)
+    const { seen, nowMs } = await ask(this.#service, { op: 'status' }, { signal: choice.signal })
+    let count = 0
+    if (delayed) for await (const page of this.#delayedAfterAttempt(seen, choice)) count += page.length
+    else
+      for await (const page of jobPages(this.#service, 'failed', Number.POSITIVE_INFINITY, choice))
+        count += page.filter(({ timeMs }) => timeMs <= nowMs).length
+    return { count, seen, nowMs }
+  }
+
+  /** Yields the delayed jobs below `seen` that have a failed attempt or are suspects. */
+  async *#delayedAfterAttempt(seen: number, options: JobsOptions): AsyncGenerator<SentJob[], void, undefined> {
     for await (const page of jobPages(this.#service, 'delayed', Number.POSITIVE_INFINITY, options)) {
       const tried = page.filter(({ job, attempts, crashes = 0 }) => job < seen && attempts + crashes > 0)
-      if (tried.length > 0) total += await this.#retryDelayed(tried, { signal })
+      if (tried.length > 0) yield tried
       if (page.at(-1)!.job >= seen) break
     }
-    return total
   }
 }

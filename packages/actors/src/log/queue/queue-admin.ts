@@ -16,7 +16,7 @@ import type {
 } from './protocol/messages.js'
 import { ask, clearAll, isId, jobPages, PAGE_JOBS, type PageOptions } from './queue-calls.js'
 import type { QueueClient } from './queue-client.js'
-import { checkJobsOptions, type JobsOptions } from './queue-options.js'
+import { checkJobsOptions, type JobsOptions, type RetryJobOptions } from './queue-options.js'
 import { FailureGroups } from './service/error-groups.js'
 
 /** The calls on a queue that only the console and the command make, as `JobQueue.admin`. They are not public. */
@@ -84,6 +84,11 @@ export class QueueAdmin {
   /** See `jobPages`. */
   pages(state: ListedState, limit: number, options?: PageOptions): AsyncGenerator<SentJob[], void, undefined> {
     return jobPages(this.#service, state, limit, options)
+  }
+
+  /** See `JobRetries.plan`. */
+  planRetry(options: JobsOptions & RetryJobOptions): ReturnType<JobRetries['plan']> {
+    return this.#retries.plan(options)
   }
 
   /** See `JobRetries`. */

@@ -3,7 +3,15 @@
 import { invalidOption, unlessAborted } from '@walrus-log/core'
 import { type CallOptions, signalOf } from '../common/call-options.js'
 import { readOnlyError } from '../common/errors.js'
-import type { FailureFilter, ListedState, QueueAnswer, QueueOp, QueueOperation, SentJob } from './protocol/messages.js'
+import type {
+  FailureFilter,
+  ListedState,
+  QueueAnswer,
+  QueueOp,
+  QueueOperation,
+  SentJob,
+  TimeOrder,
+} from './protocol/messages.js'
 import type { QueueClient } from './queue-client.js'
 import { selectorOf } from './service/error-groups.js'
 import { headersOf, JOB_HEADERS, jobHeaderOf } from './service/queue-format.js'
@@ -34,7 +42,7 @@ export async function change<Op extends QueueOp>(
   return ask<Op>(service, operation, options)
 }
 
-export interface PageOptions extends CallOptions, FailureFilter {
+export interface PageOptions extends CallOptions, FailureFilter, TimeOrder {
   /** The number of the last job of an earlier page. */
   after?: number | null | undefined
 }
@@ -44,21 +52,25 @@ export async function* jobPages(
   service: QueueClient,
   state: ListedState,
   limit: number,
-  { tenant, signal, after = null, ...filter }: PageOptions = {},
+  { tenant, signal, after = null, byTime, afterMs, ...filter }: PageOptions = {},
 ): AsyncGenerator<SentJob[], void, undefined> {
   const isSelected = selectorOf(filter)
   const isWanted = ({ record, note }: SentJob): boolean =>
     isSelected(note) &&
     (tenant === undefined || jobHeaderOf(headersOf(record?.[JOB_HEADERS] ?? null)).tenant === tenant)
   for (let left = limit, pageJobs = Math.min(left, PAGE_JOBS); left > 0;) {
-    const sent: SentJob[] = await ask(service, { op: 'list', state, limit: pageJobs, after, tenant }, { signal })
+    const sent: SentJob[] = await ask(
+      service,
+      { op: 'list', state, limit: pageJobs, after, tenant, byTime, afterMs },
+      { signal },
+    )
     if (sent.length === 0) return
     // The service selects only by tenant.
     const wanted = sent.filter(isWanted)
     if (wanted.length > 0) yield wanted.slice(0, left)
     left -= wanted.length
     pageJobs = wanted.length < sent.length ? PAGE_JOBS : Math.min(left, PAGE_JOBS)
-    after = sent.at(-1)!.job
+    ;({ job: after, timeMs: afterMs } = sent.at(-1)!)
   }
 }
 

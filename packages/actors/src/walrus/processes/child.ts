@@ -84,6 +84,11 @@ export class Child {
     })
   }
 
+  /** 0 if it could not start. */
+  get pid(): number {
+    return this.#process.pid ?? 0
+  }
+
   #ownCalls(): Omit<Handlers<ParentCalls>, keyof LogCalls> {
     const jobOf = (call: number): JobRun | undefined => (call === this.calls ? this.job : undefined)
     return {

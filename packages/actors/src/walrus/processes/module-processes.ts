@@ -10,6 +10,7 @@ import { timeoutError } from '../../log/handlers/verdict.js'
 import type { JobRun } from '../../log/queue/job-run.js'
 import { inNoContext } from '../../runtime/async-context.js'
 import { withinDeadline } from '../../runtime/deadline.js'
+import { type HandlerProcess, handlerProcesses } from '../../runtime/handler-processes.js'
 import type { HeapLimits } from '../../runtime/heap-limits.js'
 import { spawnFailed } from '../../runtime/threads/module-loader.js'
 import { emitWarning, isWorthWarning } from '../../runtime/threads/thread-warnings.js'
@@ -111,13 +112,27 @@ export class ModuleProcesses {
   #spawn(walrus: Walrus): Child {
     // The pipes' events would otherwise run in the context of the call that has needed the child.
     const child = inNoContext(() => new Child(this.#command, walrus))
+    const describe = (): HandlerProcess => ({
+      pid: child.pid,
+      handler: this.#spec.subject,
+      state: this.#stateOf(child),
+      calls: child.calls,
+    })
     this.#all.add(child)
+    handlerProcesses.add(describe)
     void child.ended.then(({ how }) => {
+      handlerProcesses.delete(describe)
       this.#all.delete(child)
       this.#stopping.delete(child)
       if (this.#leaveIdle(child)) this.#warn(`has lost an idle process: ${how}`)
     })
     return child
+  }
+
+  #stateOf(child: Child): HandlerProcess['state'] {
+    if (child.isEnding || this.#stopping.has(child)) return 'stopping'
+    if (this.#loading.has(child)) return 'loading'
+    return this.#idle.some((idle) => idle.child === child) ? 'idle' : 'busy'
   }
 
   /**

@@ -15,11 +15,14 @@ type Copy = Pick<FailedRecord, 'key' | 'bytes' | 'headers'>
 type Origin = Pick<DeadLetter, 'topic' | 'partition' | 'offset' | 'timestamp'>
 /** By `keyId`. */
 type Copies = Map<string, Copy>
+type Newest = Map<string, Pick<DeadLetter, 'offset' | 'timestamp'> | undefined>
 
 /** Follows the newest records of some keys in one partition. */
 class WatchedKeys {
   /** By key: its newest record, once one has been read. */
-  readonly #newest = new Map<string, Pick<DeadLetter, 'offset' | 'timestamp'> | undefined>()
+  readonly #newest: Newest = new Map()
+  /** The same as of the first `catchUp`. */
+  #first: Newest | undefined
   readonly #topic: AdministeredTopic
   readonly #partition: number
   /** The next offset to read. */
@@ -37,8 +40,8 @@ class WatchedKeys {
   }
 
   /** The time tells the record from one of an earlier topic with the same name. */
-  isNewest(key: string, { offset, timestamp }: DeadLetter): boolean {
-    const newest = this.#newest.get(key)
+  isNewest(key: string, { offset, timestamp }: DeadLetter, when: 'at first' | 'now'): boolean {
+    const newest = (when === 'now' ? this.#newest : this.#first!).get(key)
     return newest !== undefined && newest.offset === offset && newest.timestamp === timestamp
   }
 
@@ -62,6 +65,7 @@ class WatchedKeys {
       // The partition has lost its end, or the topic was created again, so that all letters lie beyond it.
       if (!(isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE' && error.offset! > error.next!)) throw error
     }
+    this.#first ??= new Map(this.#newest)
   }
 
   /** An append has no condition, so a record that arrives just before its key's copy is copied too, and stays the newest. */
@@ -92,11 +96,6 @@ export class CompactedOrigins {
 
   constructor(letters: AdministeredTopic) {
     this.#letters = letters
-  }
-
-  /** Whether none of the topics that it has looked up is compacted. */
-  get isEmpty(): boolean {
-    return this.#places.values().every((place) => place === undefined)
   }
 
   /** Whether the letter's topic is compacted. Call `learn` first. */
@@ -134,9 +133,14 @@ export class CompactedOrigins {
     for (const keys of this.#watched.values()) await keys.catchUp(signal)
   }
 
-  /** As of the last `catchUp`: whether the letter is of a compacted topic, and its record is not its key's newest. */
-  isSuperseded({ keyId }: LogRecord<unknown>, letter: DeadLetter): boolean {
-    return this.has(letter) && (keyId === undefined || !this.#watched.get(nameOf(letter))?.isNewest(keyId, letter))
+  /**
+   * Whether the letter is of a compacted topic, and its record was not its key's newest at `watch`. So the copy for one group's letter does not
+   * supersede another group's letter of the same record. `'now'` is as of the last `catchUp`.
+   */
+  isSuperseded({ keyId }: LogRecord<unknown>, letter: DeadLetter, when: 'at first' | 'now' = 'at first'): boolean {
+    return (
+      this.has(letter) && (keyId === undefined || !this.#watched.get(nameOf(letter))?.isNewest(keyId, letter, when))
+    )
   }
 
   /** Appends copies of the letters that are not superseded. */
@@ -144,7 +148,7 @@ export class CompactedOrigins {
     letters: readonly [LogRecord<unknown>, DeadLetter][],
     append: (letter: DeadLetter, copy: Copy) => Promise<void>,
   ): Promise<void> {
-    const current = letters.filter(([record, letter]) => !this.isSuperseded(record, letter))
+    const current = letters.filter(([record, letter]) => !this.isSuperseded(record, letter, 'now'))
     for (const [name, ofPartition] of Map.groupBy(current, ([, letter]) => nameOf(letter))) {
       const copies: Copies = new Map(ofPartition.map(([record, letter]) => [record.keyId!, copyOf(record, letter)]))
       await this.#watched.get(name)!.append(copies, (copy) => append(ofPartition[0][1], copy))

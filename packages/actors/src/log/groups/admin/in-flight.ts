@@ -94,7 +94,12 @@ async function storedRetries(
       for (const record of records) {
         const { offset, timestamp } = record
         while (retries[at] < offset) at += 3
-        const state = { state: 'retrying', attempt: retries[at + 1], startedAt: null, dueAt: retries[at + 2] } as const
+        const state = {
+          state: 'retrying',
+          attempt: retries[at + 1],
+          startedAt: null,
+          dueAt: retries[at + 2] || Date.now(),
+        } as const
         found.push({ partition, offset, timestamp, key: keyOfListed(record), ...state, error: null, member: null })
       }
       if (found.length > 2 * limit) found.sort(oldestFirst).splice(limit)
@@ -103,30 +108,36 @@ async function storedRetries(
   return found
 }
 
-/** See `Topic.retryNow` and `Topic.failNow`. */
+/** A question about this offset changes nothing, also in a consumer of an earlier release, but is refused like any other. */
+const NO_OFFSET = Number.MAX_SAFE_INTEGER
+
+/** See `Topic.retryNow`, `Topic.failNow` and `Topic.planFailNow`. */
 export async function repair(
   topic: AdministeredTopic,
   kind: 'retry' | 'fail',
   group: string,
   record: RecordPlace,
   signal: AbortSignal | undefined,
+  isDryRun = false,
 ): Promise<boolean> {
   const place = checkOptions(recordPlace(), { partition: record?.partition, offset: record?.offset })
   topic.client.requireWritable(`${kind}Now()`)
   const known = await unlessAborted(signal, readChangeable(topic, group))
   choosePartitions(topic.place, place.partition)
-  const { repair, silent } = await unlessAborted(signal, ask(topic, known, { kind, ...place }))
+  const question = { kind, ...place, ...(isDryRun && { offset: NO_OFFSET }) }
+  const { repair, silent } = await unlessAborted(signal, ask(topic, known, question))
   const name = `offset ${place.offset} of partition ${place.partition} of ${known.topic}`
   if (silent.length > 0) {
     const [{ pid = 'unknown', host = 'an unknown host' }] = silent
-    const message = `process ${pid} on ${host} has not answered about ${name}, and may still do what was asked; if describeGroup shows that it is blocked, restart that process; otherwise call inFlight again`
+    const doubt = isDryRun ? '' : ', and may still do what was asked'
+    const message = `process ${pid} on ${host} has not answered about ${name}${doubt}; if describeGroup shows that it is blocked, restart that process; otherwise call inFlight again`
     throw new WalrusError('UNKNOWN_OUTCOME', message)
   }
-  if (repair === 'unknown') {
+  if (repair === 'unknown' && !isDryRun) {
     const message = `the repair of ${name} was interrupted, and may or may not have taken effect; call inFlight, and repeat it if the record is still listed`
     throw new WalrusError('UNKNOWN_OUTCOME', message)
   }
   if (repair !== 'unable') return repair === 'done'
-  const message = `${name} cannot become a dead letter, because its consumer has no topic for them; pass deadLetters to each`
+  const message = `${name} cannot become a dead letter, because its consumer has no topic for them; pass deadLetters to its handler`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'deadLetters' })
 }

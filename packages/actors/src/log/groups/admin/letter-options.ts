@@ -1,6 +1,6 @@
 // Options, results and filters of the dead-letter calls.
 
-import { type Codec, checkOptions, invalidOption, isUint8Array } from '@walrus-log/core'
+import { type Codec, checkOptions, invalidOption, isUint8Array, TIMER_MS_MAX } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import { abortSignal } from '../../common/call-options.js'
 import type { LogRecord } from '../../read/batch.js'
@@ -34,6 +34,13 @@ export type DeadLetterFilter = {
 export type RedriveOptions = DeadLetterFilter & {
   /** The maximum number of dead letters. Default: all that match. */
   limit?: number | undefined
+  /** Only counts the letters, and rejects if the call would. It also works in a read-only log. Default: false. */
+  dryRun?: boolean | undefined
+  /**
+   * How long a redrive waits for a full buffer to take another letter, in milliseconds. It then rejects with `TOPIC_FULL`, and the remaining letters
+   * stay pending. Default: no limit.
+   */
+  waitMs?: number | undefined
   /** Aborts the call between two batches of dead letters. It rejects with the signal's reason. */
   signal?: AbortSignal | undefined
 }
@@ -52,8 +59,6 @@ export type DeadLetterOptions = DeadLetterFilter & {
   limit?: number | undefined
   /** Stops after examining this many pending records, whether they match or not. Default: no limit. */
   examineMax?: number | undefined
-  /** Counts the `superseded` letters, which reads their compacted topics. Default: false. */
-  countsSuperseded?: boolean | undefined
   /** Aborts the call, which rejects with the signal's reason. */
   signal?: AbortSignal | undefined
 }
@@ -67,8 +72,6 @@ export interface DeadLetterList<Value = unknown> {
    * `ends` has left some offsets unread.
    */
   pending: number
-  /** With `countsSuperseded`: the matching letters that a redrive would leave pending. See `RedriveReport`. Omitted if there are none. */
-  superseded?: number
   /** False if counting stopped early because of `examineMax`. */
   isComplete: boolean
   /** The matching letters grouped by error, most frequent first. At most 1,000 entries, so their sum may be less than `count`. */
@@ -128,8 +131,8 @@ export interface DiscardReport {
 const isOffsets = (value: unknown): boolean =>
   Array.isArray(value) && [...value].every((offset) => Number.isSafeInteger(offset) && offset >= 0)
 
-const redriveOptions = z.later(() =>
-  z.optionsOf<RedriveOptions>()({
+const selection = z.later(() =>
+  z.optionsOf<Omit<DeadLetterOptions, 'examineMax'>>()({
     // Reject an empty string, so that an unset variable in a script cannot match every letter.
     error: z.optional(z.string().check(z.minLength(1))),
     pattern: z.optional(z.string()),
@@ -146,11 +149,18 @@ const redriveOptions = z.later(() =>
   }),
 )
 
+const redriveOptions = z.later(() =>
+  z.optionsOf<RedriveOptions>()({
+    ...selection().shape,
+    dryRun: z.optional(z.boolean()),
+    waitMs: z.optional(z.whole(0, TIMER_MS_MAX)),
+  }),
+)
+
 const deadLetterOptions = z.later(() =>
   z.optionsOf<DeadLetterOptions>()({
-    ...redriveOptions().shape,
+    ...selection().shape,
     examineMax: z.optional(z.whole(1)),
-    countsSuperseded: z.optional(z.boolean()),
   }),
 )
 

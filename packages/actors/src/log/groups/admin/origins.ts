@@ -1,14 +1,19 @@
 import {
+  backoffMs,
   type CursorEntry,
   consumerFencedError,
   encodeCursor,
   requireEditableIn,
   shown,
   systemErrorCode,
+  unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
 import { loadLater } from '../../../runtime/load-part.js'
+import { sleep } from '../../../runtime/timers.js'
+import { refusalOf } from '../../append/buffer-refusal.js'
 import type { OwnProducer } from '../../append/own-producer.js'
+import { requireNotOwned } from '../../append/owned-topics.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { type LogRecord, REDRIVEN_HEADER } from '../../read/batch.js'
@@ -16,6 +21,13 @@ import { CopiedHeaders, encodeHeaders } from '../../values/codec.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from '../dead-letters.js'
 import type { AdministeredTopic } from './administered-topic.js'
 import { CompactedOrigins } from './compacted-origins.js'
+import type { RedriveOptions } from './letter-options.js'
+
+/** How often a full buffer is checked. */
+const PAUSE_MS_MIN = 2
+const PAUSE_MS_MAX = 100
+
+const causeOf = (record: LogRecord<unknown>): DeadLetter => record.headers![DEAD_LETTER_HEADER] as DeadLetter
 
 /** Appends the dead letters of one topic to the partitions that they came from. */
 export class Origins {
@@ -31,41 +43,77 @@ export class Origins {
     this.compacted = new CompactedOrigins(letters)
   }
 
-  /** Resolves when all records are durable. Validates all of them before sending any. Waits for room in a buffer. */
-  async putBack(records: readonly LogRecord<unknown>[], signal: AbortSignal | undefined): Promise<void> {
-    let appends: { producer: OwnProducer<Uint8Array>; append(): Promise<unknown> }[] = []
+  /** Rejects if one of the letters cannot be put back. */
+  async check(records: readonly LogRecord<unknown>[]): Promise<void> {
     const byGroup = new Map<string, DeadLetter>()
-    const compacted: [LogRecord<unknown>, DeadLetter][] = []
-    for (const record of records) {
-      const { [DEAD_LETTER_HEADER]: header, ...own } = record.headers!
-      const letter = header as DeadLetter
-      const producer = await this.#producerFor(letter)
-      if (this.compacted.has(letter)) {
-        compacted.push([record, letter])
-        continue
-      }
-      byGroup.set(`${letter.topic}/${letter.group}`, letter)
-      const headers = CopiedHeaders.of({ ...own, [REDRIVEN_HEADER]: letter })
-      appends.push({
-        producer,
-        append: () => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }),
-      })
+    for (const letter of records.map(causeOf)) {
+      const { config } = await this.#placeOf(letter.topic)
+      if (config.owner === 'journal') requireNotOwned(config)
+      if (!this.compacted.has(letter)) byGroup.set(`${letter.topic}/${letter.group}`, letter)
     }
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
-    // Failing would leave all of these letters pending, and the next redrive would repeat those that a buffer has taken.
+  }
+
+  /** Resolves when the records are durable, except those that a full buffer has refused. Returns these. Checks all before it sends any. */
+  async putBack(records: readonly LogRecord<unknown>[]): Promise<LogRecord<unknown>[]> {
+    await this.check(records)
+    const { compacted = [], plain = [] } = Object.groupBy(records, (record) =>
+      this.compacted.has(causeOf(record)) ? 'compacted' : 'plain',
+    )
     const isRefused = (error: unknown) => systemErrorCode(error) === 'TOPIC_FULL' || Promise.reject(error)
-    while (appends.length > 0) {
-      const refused = await Promise.all(appends.map(({ append }) => append().then(() => false, isRefused)))
-      appends = appends.filter((_, index) => refused[index])
-      await appends[0]?.producer.ready({ signal })
+    const append = (record: LogRecord<unknown>): Promise<boolean> => {
+      const { [DEAD_LETTER_HEADER]: letter, ...own } = record.headers!
+      const options = { key: record.key, headers: CopiedHeaders.of({ ...own, [REDRIVEN_HEADER]: letter }) }
+      const producer = this.#producerFor(letter as DeadLetter)
+      return appendDurably(this.#client, producer, record.bytes, options).then(() => false, isRefused)
     }
+    const refused = await Promise.all(plain.map(append))
     // A key that has been written since its letter was chosen needs no copy, because its group gets that record.
-    if (compacted.length > 0) await this.compacted.catchUp(signal)
-    await this.compacted.putBack(compacted, async (letter, { key, bytes, headers }) =>
-      appendDurably(this.#client, await this.#producerFor(letter), bytes, { key, headers }),
+    if (compacted.length > 0) await this.compacted.catchUp(undefined)
+    await this.compacted.putBack(
+      compacted.map((record) => [record, causeOf(record)]),
+      (letter, { key, bytes, headers }) =>
+        appendDurably(this.#client, this.#producerFor(letter), bytes, { key, headers }),
     )
     // Check again: a Kafka member that joined during the appends may have missed these letters when it claimed the group.
-    for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
+    await this.check(plain)
+    return plain.filter((_, index) => refused[index])
+  }
+
+  /** Resolves once the partition of one of these letters has room. Rejects with `TOPIC_FULL` after `waitMs`. */
+  async untilRoom(
+    records: readonly LogRecord<unknown>[],
+    { waitMs = Number.POSITIVE_INFINITY, signal }: RedriveOptions,
+  ): Promise<void> {
+    const byPartition = new Map(records.map(causeOf).map((letter) => [`${letter.topic}/${letter.partition}`, letter]))
+    for (let [checks, waitedMs] = [0, 0]; ; checks++) {
+      let refusal: Error | undefined
+      for (const letter of byPartition.values()) {
+        refusal = await this.#refusalOf(letter)
+        if (refusal === undefined) return
+      }
+      if (waitedMs >= waitMs) throw refusal
+      const pauseMs = backoffMs(checks, PAUSE_MS_MIN, PAUSE_MS_MAX)
+      waitedMs += pauseMs
+      await unlessAborted(signal, sleep(pauseMs))
+    }
+  }
+
+  /** Rejects if a buffer stays too full for one of these letters. */
+  async requireRoom(records: readonly LogRecord<unknown>[], options: RedriveOptions): Promise<void> {
+    if (options.waitMs === undefined || this.#mayOverdraw) return
+    const byPartition = Map.groupBy(records, (record) => `${causeOf(record).topic}/${causeOf(record).partition}`)
+    for (const [record] of byPartition.values()) await this.untilRoom([record], options)
+  }
+
+  #refusalOf({ topic, partition }: DeadLetter): Promise<Error | undefined> {
+    const place = this.#topics.get(topic)!
+    // The topic may have been recreated with fewer partitions.
+    return refusalOf(
+      this.#client,
+      place,
+      partition < place.partitions.length ? [partition] : [...place.partitions.keys()],
+    )
   }
 
   /**
@@ -75,7 +123,7 @@ export class Origins {
   async putBackEdited(
     record: LogRecord<unknown>,
     value: Uint8Array | null,
-    cursor: Omit<CursorEntry, 'version'>,
+    cursor: Omit<CursorEntry, 'version'> | 'dry run',
   ): Promise<void> {
     const { OutputTopic, PendingRecords } = await loadLater(() => import('../../transaction/pending-records.js'))
     const { rethrowCommitError, releaseSender, acquireSender } = await loadLater(
@@ -87,7 +135,7 @@ export class Origins {
       throw new WalrusError('INVALID_ARGUMENT', 'a letter without a key needs a value; discard it instead', {
         field: 'value',
       })
-    const place = await this.#open(letter.topic)
+    const place = await this.#placeOf(letter.topic)
     requireEditableIn(place.config)
     const key = record.key ?? undefined
     const fixed = letter.partition < place.partitions.length ? letter.partition : undefined
@@ -96,6 +144,7 @@ export class Origins {
     const records = new PendingRecords(this.#client)
     records.add(place, partition, key, headers, value)
     await this.#requireNativeGroup(letter)
+    if (cursor === 'dry run') return
     const { group, topic, createdMs } = cursor
     const dateMs = Date.now()
     const sender = acquireSender(this.#client)
@@ -132,19 +181,24 @@ export class Origins {
     )
   }
 
-  async #producerFor({ topic, partition }: DeadLetter): Promise<OwnProducer<Uint8Array>> {
-    const place = this.#topics.get(topic) ?? (await this.#open(topic))
+  /** The topic's group may be waiting for room among these letters. Their own limit bounds what is put back. */
+  get #mayOverdraw(): boolean {
+    return Boolean(this.#letters.config.bufferBytes)
+  }
+
+  #producerFor({ topic, partition }: DeadLetter): OwnProducer<Uint8Array> {
+    const place = this.#topics.get(topic)!
     // The topic may have been recreated with fewer partitions. In that case the key selects the partition.
     const fixed = partition < place.partitions.length ? partition : undefined
     const name = `${topic}/${fixed}`
-    // The topic's group may be waiting for room among these letters. Their own limit bounds what is put back.
-    const mayOverdraw = Boolean(this.#letters.config.bufferBytes)
-    const producer = this.#producers.get(name) ?? encodedProducer(this.#client, place, fixed, undefined, mayOverdraw)
+    const producer =
+      this.#producers.get(name) ?? encodedProducer(this.#client, place, fixed, undefined, this.#mayOverdraw)
     this.#producers.set(name, producer)
     return producer
   }
 
-  async #open(topic: string): Promise<TopicPlace> {
+  async #placeOf(topic: string): Promise<TopicPlace> {
+    if (this.#topics.has(topic)) return this.#topics.get(topic)!
     const { control } = this.#client
     const { name, codec } = this.#letters.config
     const config = (await control.topics(topic)).find((each) => each.name === topic)

@@ -2,7 +2,6 @@
 // spans, so letters can be redriven or discarded in any order.
 
 import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError } from '@walrus-log/core'
-import { loadLater } from '../../../runtime/load-part.js'
 import { currentPartitions } from '../../client/added-partitions.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
 import type { LogRecord } from '../../read/batch.js'
@@ -137,21 +136,6 @@ export async function* matchingLetters(
   }
 }
 
-/** The number of matching letters that a redrive would leave pending. */
-async function countSuperseded(
-  topic: AdministeredTopic,
-  plan: LetterPlan,
-  options: DeadLetterOptions,
-): Promise<number> {
-  const { CompactedOrigins } = await loadLater(() => import('./compacted-origins.js'))
-  const origins = new CompactedOrigins(topic)
-  await origins.watch(matchingLetters(topic, plan, options), options.signal)
-  let count = 0
-  if (origins.isEmpty) return count
-  for await (const letter of matchingLetters(topic, plan, options)) count += Number(origins.isSuperseded(...letter))
-  return count
-}
-
 /** See `Topic.deadLetters`. */
 export async function listLetters(topic: AdministeredTopic, options: DeadLetterOptions): Promise<DeadLetterList> {
   const { limit = 100, examineMax = Number.POSITIVE_INFINITY, signal } = options
@@ -183,15 +167,7 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
     // Some offsets have no record, such as those of compacted records, and the one that opening a `producerId` uses in a cluster.
     if (list.isComplete) list.pending -= offsetCount(within) - (examined - before)
   }
-  const superseded = options.countsSuperseded ? await countSuperseded(topic, plan, options) : 0
-  return {
-    ...list,
-    ...(superseded > 0 && { superseded }),
-    errors: counts.errors,
-    groups: counts.groups,
-    letters,
-    ends: nexts,
-  }
+  return { ...list, errors: counts.errors, groups: counts.groups, letters, ends: nexts }
 }
 
 export const offsetCount = (spans: readonly number[]): number =>

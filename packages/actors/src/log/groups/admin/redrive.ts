@@ -1,8 +1,10 @@
 // Redrives and discards dead letters. Each call joins `REDRIVE_GROUP`, so two calls never process the same partition at once.
 
 import {
+  type Cursor,
   consumerFencedError,
   cursorOfSpans,
+  isWalrusError,
   OPEN_SPANS_MAX,
   REDRIVE_GROUP,
   type Share,
@@ -38,6 +40,9 @@ const DISCARDS_AT_ONCE = 10_000
 const BUSY_MS = 30_000
 const BUSY_PAUSE_MS = 100
 
+/** Stores that these letters are done, and that `pending` remains. Returns the letters that a full buffer has refused, which stay pending too. */
+type Commit = (letters: LogRecord<unknown>[], pending: number[], next: number) => Promise<LogRecord<unknown>[]>
+
 type LetterTopic = AdministeredTopic & { access: { groups: GroupClient } }
 
 /** One call of `Topic.redrive` or `Topic.discard`. It ignores letters that arrive meanwhile, or a record that keeps failing would loop forever. */
@@ -68,6 +73,10 @@ export class LetterRun {
     // A topic without dead letters was probably named by mistake. Do not create the group there, because its lag would grow forever.
     if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
     try {
+      if (this.#options.dryRun) {
+        for (const range of ranges) await this.#runPartition(cursors.get(range.partition), range, this.#check)
+        return this
+      }
       let left = ranges
       for (let waitedMs = 0; left.length > 0 && !this.#isFull;) {
         const before = left.length
@@ -122,7 +131,7 @@ export class LetterRun {
       for (const range of ranges) {
         const share = shares.find(({ partition }) => partition === range.partition)
         if (share === undefined) left.push(range)
-        else await this.#runPartition(membership, share, range)
+        else await this.#runPartition(share, range, (...step) => this.#commit(membership, share, ...step))
       }
       return left
     } finally {
@@ -130,10 +139,10 @@ export class LetterRun {
     }
   }
 
-  async #runPartition(membership: Membership, share: Share, { partition, from, to }: LetterRange): Promise<void> {
+  async #runPartition(cursor: Cursor | undefined, { partition, from, to }: LetterRange, store: Commit): Promise<void> {
     const { client, place } = this.#topic
     const next = highWatermark(client, place.partitions[partition])
-    const spans = pendingSpans(this.#topic, partition, share, next)
+    const spans = pendingSpans(this.#topic, partition, cursor, next)
     const matches = letterMatcher(this.#options)
     // The offsets that are still pending are those in `kept`, plus those in `spans` at or after `position`.
     const kept = spansWithin(spans, 0, from)
@@ -141,13 +150,16 @@ export class LetterRun {
     let chosen: LogRecord<unknown>[] = []
     let [bytes, skipped] = [0, 0]
     const commit = async (): Promise<void> => {
-      await this.#commit(
-        membership,
-        share,
-        chosen,
-        cursorOfSpans([...kept, ...spansWithin(spans, position, next)], next),
-      )
-      this.done += chosen.length
+      const pending = [...kept, ...spansWithin(spans, position, next)]
+      for (;;) {
+        this.#options.signal?.throwIfAborted()
+        if (hasTooManyGaps(cursorOfSpans(pending, next))) throw this.#tooManyGaps()
+        const refused = await store(chosen, pending, next)
+        this.done += chosen.length - refused.length
+        if (refused.length === 0) break
+        chosen = refused
+        await this.#origins!.untilRoom(refused, this.#options).catch((error) => this.#rethrowWithCount(error))
+      }
       this.skipped += skipped
       chosen = []
       ;[bytes, skipped] = [0, 0]
@@ -189,28 +201,53 @@ export class LetterRun {
     return compacted.isSuperseded(record, letter)
   }
 
+  /** The `Commit` of a dry run. */
+  readonly #check: Commit = async (letters) => {
+    const { edited } = this.#options
+    if (edited !== undefined && letters.length > 0) await this.#origins!.putBackEdited(letters[0], edited, 'dry run')
+    else await this.#origins?.check(letters)
+    await this.#origins?.requireRoom(letters, this.#options)
+    return []
+  }
+
   async #commit(
     membership: Membership,
     { partition, generation }: Share,
     letters: readonly LogRecord<unknown>[],
-    cursor: ReturnType<typeof cursorOfSpans>,
-  ): Promise<void> {
+    pending: number[],
+    next: number,
+  ): Promise<LogRecord<unknown>[]> {
     const { client, place, access } = this.#topic
-    const key = { group: REDRIVE_GROUP, topic: place.config.name, createdMs: place.config.createdMs }
-    this.#options.signal?.throwIfAborted()
-    if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
+    const key = {
+      group: REDRIVE_GROUP,
+      topic: place.config.name,
+      createdMs: place.config.createdMs,
+      partition,
+      generation,
+    }
     const requireGrant = async (): Promise<void> => {
       const shares = await client.control.groupShare(membership)
       if (!shares.some((share) => share.partition === partition && share.generation === generation))
         throw consumerFencedError(REDRIVE_GROUP)
     }
     await requireGrant()
-    const entry = { ...key, partition, generation, ...cursor }
     const { edited } = this.#options
-    if (edited !== undefined && letters.length > 0) return this.#origins!.putBackEdited(letters[0], edited, entry)
-    await this.#origins?.putBack(letters, this.#options.signal)
-    await (await access.groups.writer()).forTopic(place).write([entry])
+    if (edited !== undefined && letters.length > 0) {
+      await this.#origins!.putBackEdited(letters[0], edited, { ...key, ...cursorOfSpans(pending, next) })
+      return []
+    }
+    const refused = (await this.#origins?.putBack(letters)) ?? []
+    // Commit before the wait for room, or an abort would leave letters pending that the buffer has taken.
+    const cursor = cursorOfSpans(withOffsets(pending, refused), next)
+    if (!hasTooManyGaps(cursor)) await (await access.groups.writer()).forTopic(place).write([{ ...key, ...cursor }])
     await requireGrant()
+    return refused
+  }
+
+  #rethrowWithCount(error: unknown): never {
+    if (this.done > 0 && isWalrusError(error) && error.code === 'TOPIC_FULL')
+      error.message += `; the dead letters after the first ${this.done} are still pending`
+    throw error
   }
 
   #busy(): WalrusError {
@@ -223,6 +260,14 @@ export class LetterRun {
     return new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 }
+
+const hasTooManyGaps = ({ marks }: Cursor): boolean => marks !== undefined && marks.open.length > 2 * OPEN_SPANS_MAX
+
+/** The records must lie outside the spans. */
+const withOffsets = (spans: number[], records: readonly LogRecord<unknown>[]): number[] =>
+  records.length === 0
+    ? spans
+    : spans.concat(records.flatMap(({ offset }) => [offset, offset + 1])).sort((one, other) => one - other)
 
 function addOffset(spans: number[], offset: number): void {
   if (spans.at(-1) === offset) spans[spans.length - 1]++

@@ -168,6 +168,7 @@ export class Outcomes {
   #postpone(delivery: Delivery<LogRecord>, error: unknown, outageMs?: number): number {
     const { parts, deliveries, room, nowMs } = this.#run
     if (outageMs === undefined && parts.client.isInCluster) this.#postponed.set(delivery, { error })
+    if (outageMs !== undefined && !delivery.of.isGone) delivery.of.postponed(delivery)
     const delayMs = outageMs ?? room.delayMs(error)
     deliveries.putBack(delivery, Math.ceil(nowMs() + delayMs))
     return delayMs
@@ -207,7 +208,7 @@ export class Outcomes {
     const { parts, nowMs } = this.#run
     const { of, offset } = HandlerCall.deliveryOf(call)
     const record = { topic: parts.topic.config.name, group: parts.group, partition: of.partition, offset }
-    const durationMs = nowMs() - HandlerCall.noteOf(call).startedMs
+    const durationMs = HandlerCall.timerOf(call)?.stop() ?? nowMs() - HandlerCall.noteOf(call).startedMs
     publishAttempt(recordAttempts, { ...record, attempt: call.attempt, outcome, durationMs, error, delayMs })
   }
 }

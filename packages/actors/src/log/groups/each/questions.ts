@@ -19,6 +19,7 @@ export async function answerQuestion(run: QuestionedRun, question: Question): Pr
   const { deliveries, phase } = run
   if (phase.isStopped) return 'nothing'
   if (question.kind === 'list') return listInFlight(deliveries, question.limit)
+  if (question.kind === 'fail' && !run.outcomes.hasDeadLetters) return 'unable'
   const delivery = findLoaded(deliveries, question.partition, question.offset)
   if (delivery === undefined) return 'nothing'
   if (question.kind === 'fail') return failNow(run, delivery)
@@ -30,7 +31,6 @@ export async function answerQuestion(run: QuestionedRun, question: Question): Pr
 async function failNow(run: QuestionedRun, delivery: Delivery<LogRecord>): Promise<Repair> {
   const { parts, deliveries, phase, outcomes } = run
   const { note, of: open } = delivery
-  if (!outcomes.hasDeadLetters) return 'unable'
   const error = givenUpError(HandlerCall.lastNoteOf(delivery)?.error)
   let isDeadLettered: boolean
   if (note instanceof HandlerCall) isDeadLettered = await run.giveUp(note as HandlerCall<LogRecord>, error)

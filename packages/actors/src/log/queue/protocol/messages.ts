@@ -171,7 +171,7 @@ export const OUTCOME_OF_KIND = {
  * A `culprit` has blocked its thread beyond its time limit. With `crash`, its worker closes after an uncaught error.
  */
 export type Blame = 'culprit' | 'crash'
-/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. `letterTopic` has a failed job's dead letter. */
+/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. `letterTopic` has a failed job's dead letter. `ranMs` is the handler's own time, which 0.9.0 does not send. */
 export type Outcome = [
   job: number,
   sequence: number,
@@ -179,8 +179,9 @@ export type Outcome = [
   delayMs: number,
   note: JobNote,
   mark?: number,
-  blame?: Blame | undefined,
-  letterTopic?: string,
+  blame?: Blame | null,
+  letterTopic?: string | null,
+  ranMs?: number,
 ]
 
 /** A worker's complete state. It waits until there is news. */
@@ -205,6 +206,8 @@ export interface TakeRequest {
   hooks?: number | undefined
   /** Its option `deadLetters`, which may also have the letters of workers that did not report them. */
   letterTopic?: string | undefined
+  /** The last error, while every call of its `workBatch` fails. No job stores it, because none loses an attempt. */
+  outage?: string | undefined
 }
 
 export interface ReportRequest {
@@ -304,6 +307,13 @@ export interface FailureFilter {
   tenant?: string | undefined
 }
 
+/** Orders a list by `SentJob.timeMs` first, and then by number. A service of 0.9.0 ignores it. */
+export interface TimeOrder {
+  byTime?: boolean | undefined
+  /** The time of the job that `after` names. */
+  afterMs?: number | undefined
+}
+
 export interface SentCounts {
   /** In the order of `JOB_STATES`. */
   counts: number[]
@@ -333,6 +343,8 @@ export interface SentStatus extends SentCounts {
     parallel: number
     running: number
     blockedMs?: number
+    /** See `TakeRequest`. */
+    outage?: string
   }[]
   attempts?: AttemptTotals | undefined
   /** Only if `recentMs` was given, and not from a read-only log. */
@@ -405,7 +417,10 @@ export interface QueueCalls {
    */
   status: [{ recentMs?: number | undefined; probes?: boolean | undefined }, SentStatus]
   /** Unfinished jobs are listed by rising number, and finished ones by falling number, beyond `after`. Large jobs shorten the list. */
-  list: [{ state: ListedState; limit: number; after: number | null; tenant?: string | undefined }, SentJob[]]
+  list: [
+    { state: ListedState; limit: number; after: number | null; tenant?: string | undefined } & TimeOrder,
+    SentJob[],
+  ]
   /** Removes some of the jobs whose numbers are below `before`, and answers how many. */
   clear: [{ state: JobState; before: number }, number]
   /** Like `clear`, but only for the jobs that a status with this `seen` and `nowMs` has counted. */

@@ -51,15 +51,15 @@ export class AttemptCounts {
     }
   }
 
-  /** `readyMs` is the time from when the job became ready until its start. `crashes` is its stored count, including this attempt. */
-  count(job: number, outcome: AttemptOutcome, readyMs: number, leasedMs: number, crashes: number, nowMs: number): void {
+  /** `readyMs` is the time from when the job became ready until its start. For a job that has returned, `tookMs` is the length of its lease. `crashes` is its stored count, including this attempt. */
+  count(job: number, outcome: AttemptOutcome, readyMs: number, tookMs: number, crashes: number, nowMs: number): void {
     const returned = this.#returned.size === 0 ? undefined : this.#returned.get(job)
     if (returned !== undefined) this.#returned.delete(job)
     const excusedMs = returned?.excusedMs ?? 0
     const isCulprit = outcome === 'released' && crashes >= TIMED_OUT && returned?.blockedMs === undefined
     if (outcome === 'released' || outcome === 'crashed') {
-      const blockedMs = isCulprit ? leasedMs : returned?.blockedMs
-      this.#returned.set(job, { excusedMs: leasedMs + (outcome === 'crashed' ? readyMs : excusedMs), blockedMs })
+      const blockedMs = isCulprit ? tookMs : returned?.blockedMs
+      this.#returned.set(job, { excusedMs: tookMs + (outcome === 'crashed' ? readyMs : excusedMs), blockedMs })
       if (this.#returned.size > REQUEST_JOBS_MAX) this.#returned.delete(this.#returned.keys().next().value!)
     }
     // Its attempt is counted once a worker has decided whether another follows.
@@ -69,7 +69,7 @@ export class AttemptCounts {
     add(outcomes, ATTEMPT_OUTCOMES.indexOf(outcome), 1)
     // Such a job may never have reached its handler.
     if (outcome === 'released') return
-    const ranMs = returned?.blockedMs ?? leasedMs
+    const ranMs = returned?.blockedMs ?? tookMs
     observe(waited, Math.max(readyMs - excusedMs, 0))
     observe(ran, ranMs)
     if (outcome === 'crashed' && crashes > 1 && crashes < TIMED_OUT) totals[TOTAL_REPEATED_CRASHES]++

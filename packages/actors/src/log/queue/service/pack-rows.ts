@@ -11,6 +11,9 @@ const VALUE_BYTES_MAX = 2 + SHORT_TEXT_MAX
 /** Below this, a loop is faster than `set`. */
 const SHORT_BYTES = 32
 
+/** msgpackr's extension for it. */
+const UNDEFINED = Uint8Array.of(0xd4, 0, 0)
+
 const kept = new DataView(new ArrayBuffer(KEPT_BYTES))
 const keptBytes = new Uint8Array(kept.buffer)
 let view: DataView = kept
@@ -43,6 +46,7 @@ function put(value: unknown, at: number): number {
     bytes[at] = value === null ? 0xc0 : value ? 0xc3 : 0xc2
     return at + 1
   }
+  if (value === undefined) return putBytes(UNDEFINED, at)
   if (!Array.isArray(value)) return putOther(value, at)
   const { length } = value
   bytes[at] = 0x90 + length

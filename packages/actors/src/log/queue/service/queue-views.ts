@@ -1,6 +1,6 @@
 // Describes a queue and the jobs in its table, for a service or a read-only log.
 
-import { Heap, systemErrorCode } from '@walrus-log/core'
+import { systemErrorCode } from '@walrus-log/core'
 import {
   crashesIn,
   JOB_STATES,
@@ -25,32 +25,36 @@ const own = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8A
 const errorIn = ([error, stack, saved]: Extract<JobNote, unknown[]>): JobNote =>
   saved !== undefined && error === '' ? null : [error, stack]
 
-/** The slots of the jobs beyond `after`, by rising or falling number. It takes a pass over the table. Large jobs shorten the page. */
+/** The slots of the jobs beyond `after`, by rising or falling number or time. It takes a pass over the table. Large jobs shorten the page. */
 export function pageOf(
   table: JobTable,
-  { state: name, limit, after, tenant }: Omit<QueueOperation<'list'>, 'op'>,
+  { state: name, limit, after, tenant, byTime, afterMs }: Omit<QueueOperation<'list'>, 'op'>,
   sign: 1 | -1,
   bytesOf = (slot: number): number => table.bytesOf(slot),
 ): number[] {
   const first = name === 'unfinished' ? WAITING : JOB_STATES.indexOf(name)
   const last = name === 'unfinished' ? RUNNING : first
   const tenantIndex = tenant == null ? undefined : table.indexOfTenant(tenant)
-  const rankOf = (slot: number): number => sign * table.double(slot, NUMBER)
-  const rankMin = after === null ? Number.NEGATIVE_INFINITY : sign * after
-  // The heap's first slot is the last of the page. Slots are roughly in the order of their numbers, so few enter it.
-  const chosen = new Heap<number>((slot) => -rankOf(slot))
+  const timeOf = (slot: number): number => (byTime ? table.double(slot, TIME_MS) : 0)
+  const compare = (slot: number, timeMs: number, job: number): number =>
+    sign * (timeOf(slot) - timeMs || table.double(slot, NUMBER) - job)
+  const inOrder = (slot: number, other: number): number => compare(slot, timeOf(other), table.double(other, NUMBER))
+  const chosen: number[] = []
+  // No slot after this one is on the page. Slots are roughly in order, so few come before it.
+  let bound: number | undefined
   for (let index = 0; index < table.slotsEnd; index++) {
     const slot = sign > 0 ? index : table.slotsEnd - 1 - index
     const state = table.stateOf(slot)
-    if (state < first || state > last || rankOf(slot) <= rankMin) continue
-    if (chosen.size === limit && rankOf(slot) > rankOf(chosen.first!)) continue
+    if (state < first || state > last || (bound !== undefined && inOrder(slot, bound) > 0)) continue
+    if (after !== null && compare(slot, (byTime && afterMs) || 0, after) <= 0) continue
     if (table.isHidden(slot) || (tenantIndex !== undefined && table.int(slot, TENANT) !== tenantIndex)) continue
-    chosen.push(slot)
-    if (chosen.size > limit) chosen.take()
+    if (chosen.push(slot) < 2 * limit) continue
+    chosen.sort(inOrder).length = limit
+    bound = chosen.at(-1)
   }
   const page: number[] = []
   let bytes = 0
-  for (const slot of Array.from({ length: chosen.size }, () => chosen.take()!).reverse()) {
+  for (const slot of chosen.sort(inOrder).slice(0, limit)) {
     bytes += bytesOf(slot)
     if (bytes > ANSWER_BYTES && page.length > 0) break
     page.push(slot)
