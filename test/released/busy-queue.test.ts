@@ -89,3 +89,24 @@ test.runIf(EARLIER !== undefined)(
     expect(adds.length - answered.length).toBeLessThanOrEqual(UNKNOWN_MAX)
   },
 )
+
+test.runIf(EARLIER !== undefined)(
+  "the last release's service counts no crash for a job that this build's worker has released",
+  { tags: 'deep' },
+  async () => {
+    const directory = temporaryDirectory()
+    const { Walrus } = await import(pathToFileURL(`${EARLIER}/dist/index.js`).href)
+    await using _owner = await Walrus.open(directory, { shared: true })
+    const queue = await (await openShared(directory)).queue('q')
+    await queue.add(null, { id: 'long' })
+    const started = Promise.withResolvers<void>()
+    const worker = queue.work((_, { signal }) => {
+      started.resolve()
+      return once(signal, 'abort').then(() => signal.throwIfAborted())
+    })
+    await started.promise
+    await worker.close()
+    const { state, crashes = 0 } = (await queue.get('long'))!
+    expect([state, crashes]).toEqual(['waiting', 0])
+  },
+)

@@ -25,7 +25,7 @@ test('walrus group lists and describes groups, and previews changes, while anoth
   expect(await json('describe', 'trips', 'billing')).toMatchObject({ dir, ...described })
   const { stdout } = await run('reset', 'trips', 'billing', '--to', '1=2', '--dry-run')
   expect(stdout).toMatch(
-    /^Would reset group billing of topic trips\n.*1 │ +3 │ +2 │ +1 │.*would get 1 record again, and skip 0\nNothing was changed/s,
+    /^Would reset group billing of topic trips\n.*1 │ +3 │ +2 │ +1 │.*would get 1 record again, and skip 0, unless it is a sink .*\nNothing was changed/s,
   )
   expect(await json('reset', 'trips', 'billing', '--to', '2020-01-01T01:00+01:00', '--dry-run')).toMatchObject({
     date: '2020-01-01T00:00:00.000Z',

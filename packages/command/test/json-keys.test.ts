@@ -24,6 +24,7 @@ import { startWalrus, walrus, walrusIn } from './support/walrus-command.js'
 const NOT_CAUSED = {
   'a thread must be blocked for seconds': ['Member: blockedMs', 'Queue: workers.blockedSeconds'],
   'a batch handler must be in an outage': ['Queue: workers.outage'],
+  'a job must find a buffer full': ['Queue: workers.shortage'],
   'a job must run for a minute': ['Queue: oldestRunning.isOverlong'],
   'a handler must crash its process repeatedly': ['group in-flight: records.isAlone'],
   'a third node must join and stop, which takes seconds': ['cluster rebalance: nodes.isDown'],

@@ -89,7 +89,9 @@ export function Confirmation(): JSX.Element {
         <p class="kind">
           <Text text={action?.topic ?? ''} />
         </p>
-        <h2 id="question">{action?.title}</h2>
+        <h2 id="question">
+          <Text text={action?.title ?? ''} />
+        </h2>
         <Await of={state}>{({ effect }) => <div class="effect">{effect}</div>}</Await>
         <Failure error={failure} />
         <footer>

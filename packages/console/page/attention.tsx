@@ -35,7 +35,7 @@ export const ownerName = ({ member }: Pick<Backlog['owners'][number], 'member'>)
 export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
   const bottlenecks = bottlenecksOf(overview.topics)
   const isExplained = (topic: string, group: string): boolean =>
-    waitOf(bottlenecks, topic, group) !== undefined || Boolean(causedBy(bottlenecks, topic, group)?.stages.length)
+    waitOf(bottlenecks, topic, group) !== undefined || causedBy(bottlenecks, topic, group) !== undefined
   const concerns = [
     ...ofCluster(cluster),
     ...bottlenecks.map((bottleneck) => ofBottleneck(bottleneck, overview)),
@@ -82,24 +82,26 @@ export const groupNeedsAttention = (group: GroupSummary): boolean =>
 /** One concern for a chain of full buffers, and for the delays of the groups in it. */
 function ofBottleneck({ topic, group, buffers, stages }: Bottleneck, { topics, knowsMembers }: Overview): Concern {
   const link = group === null ? href('details', { topic }) : href('group', { topic, group })
-  if (stages.length === 0) {
-    const detail = `Appends are refused or wait, ${group === null ? 'and no group reads it' : `until ${group} catches up`}.`
-    return { tone: 'warning', icon: 'pause', title: `${topic} is full`, detail, link }
-  }
   const summary = topics.find(({ name }) => name === topic)!.groups?.find((each) => each.group === group)
   // A rate needs two samples.
   const isStill = summary === undefined || summary.isPaused || summary.rate === 0
   const state = summary?.isPaused ? 'is paused' : isStill ? 'has stalled' : 'is behind'
-  const title = `${group === null ? `${topic} has no reader` : `${group} ${state}`}, and holds up ${counted(stages.length, 'stage')}`
+  const cause = group === null ? `${topic} has no reader` : `${group} ${state}`
+  const title = stages.length === 0 ? `${topic} is full` : `${cause}, and holds up ${counted(stages.length, 'stage')}`
+  const until = group === null ? 'and no group reads it' : `until ${group} catches up`
   const sentences = [
+    ...(stages.length === 0 ? [`Appends are refused or wait, ${until}`] : []),
     ...Array.from(
-      summary === undefined || summary.isPaused ? [] : ofGroupDelays(topic, summary, knowsMembers),
+      summary === undefined || (summary.isPaused && stages.length > 0)
+        ? []
+        : ofGroupDelays(topic, summary, knowsMembers),
       ({ title }) => title,
     ),
     ...(summary?.error === undefined ? [] : [summary.error]),
     ...(knowsMembers && summary?.members === 0 ? ['It has no members'] : []),
-    `Waiting: ${stages.map(({ group }) => group).join(', ')}`,
-    `Full: ${buffers.join(', ')}`,
+    ...(stages.length === 0
+      ? []
+      : [`Waiting: ${stages.map(({ group }) => group).join(', ')}`, `Full: ${buffers.join(', ')}`]),
   ]
   return { tone: isStill ? 'bad' : 'warning', icon: 'pause', title, detail: `${sentences.join('. ')}.`, link }
 }
@@ -191,14 +193,19 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
   const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
   if (summary.isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
   const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
+  const unfinished = counts.waiting + counts.delayed + counts.running
+  const shortage = workers?.find((worker) => worker.shortage !== undefined)?.shortage
   if (isPaused) yield { ...common, icon: 'pause', title: `${topic} is paused`, detail }
+  else if (shortage !== undefined)
+    yield { ...common, icon: 'pause', title: `${topic} waits for room`, detail: shortage }
   else if (outage !== undefined)
     yield {
       ...common,
       tone: 'bad',
       icon: 'retry',
       title: `Every batch of ${topic} fails`,
-      detail: `${detail} ${outage}`,
+      detail: `${counted(unfinished, 'job')} cannot finish. ${outage}`,
+      size: unfinished,
     }
   else if (workers?.length === 0 && waitingSeconds > STALLED_SECONDS)
     yield { ...common, tone: 'bad', title: `${topic} has no worker`, detail }
@@ -294,12 +301,13 @@ function* ofGroupDelays(topic: string, summary: GroupSummary, knowsMembers: bool
   const { group, lag, lagSeconds = 0, isPaused, members, retrying, running, error } = summary
   const isHeld = running !== undefined && (running.isAlone || running.seconds > LATE_SECONDS)
   const common = { tone: 'warning', link: href('group', { topic, group }), size: lag } as const
-  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
+  const waiting = `Up to ${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && !isHeld && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
   if (isHeld) yield { ...ofRunning(group, running, waiting, common.link), size: lag }
   if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
   else if (retrying > 0)
     yield {
       ...common,
+      tone: retrying >= RETRIES_MIN && summary.rate === 0 ? 'bad' : 'warning',
       icon: 'retry',
       title: `${group} is retrying ${counted(retrying, 'record')}`,
       detail: error === undefined ? `${waiting}.` : `${waiting}. ${error}`,

@@ -9,7 +9,7 @@ export interface Bottleneck {
   group: string | null
   /** The full buffers that wait for it, its own first. */
   buffers: string[]
-  /** The groups that wait for room in one of those. */
+  /** The groups that wait for room in one of those, in the order of the flow. */
   stages: HeldStage[]
 }
 
@@ -30,10 +30,13 @@ export function bottlenecksOf(topics: readonly TopicSummary[]): Bottleneck[] {
       return output === undefined ? [] : [{ topic, group, output }]
     }),
   )
+  /** By buffer: how far it is from the cause. */
+  const depths = new Map<string, number>()
   const lastOf = (start: string): string => {
     const chain = [start]
     for (;;) {
       const at = chain.at(-1)!
+      depths.set(start, chain.length)
       const output = stages.find(({ topic, group }) => topic === at && group === holders.get(at))?.output
       if (output === undefined) return at
       // Every buffer of a cycle must lead to the same one.
@@ -45,9 +48,9 @@ export function bottlenecksOf(topics: readonly TopicSummary[]): Bottleneck[] {
     const group = holders.get(topic)!
     return {
       ...{ topic, group, buffers: [topic, ...buffers.filter((buffer) => buffer !== topic)] },
-      stages: stages.filter(
-        (stage) => buffers.includes(stage.output) && (stage.topic !== topic || stage.group !== group),
-      ),
+      stages: stages
+        .filter((stage) => buffers.includes(stage.output) && (stage.topic !== topic || stage.group !== group))
+        .sort((one, other) => depths.get(other.output)! - depths.get(one.output)!),
     }
   })
 }

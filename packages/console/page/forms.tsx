@@ -205,6 +205,11 @@ export function EditForm({ place }: { place: Place }): JSX.Element | null {
             </strong>
             . The letter is then no longer pending.
           </p>
+          {planned.isGroupMissing && (
+            <p class="error">
+              That group no longer exists. Nobody gets the letter, unless a group of that name starts again.
+            </p>
+          )}
           <DecodeFailure shown={planned.value} />
           <Value shown={planned.value} />
         </div>

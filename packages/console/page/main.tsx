@@ -7,8 +7,8 @@ import { concernsOf } from './attention.js'
 import { LOGGED_OUT, settings } from './calls.js'
 import { zone } from './format.js'
 import { type Live, LiveContext, useLiveSource } from './live.js'
-import { Badge, Failure, Heading, Icon, type IconName, Text } from './parts.js'
-import { href, type Params, submitTo, useRoute } from './route.js'
+import { Badge, Failure, Heading, Icon, type IconName, Note, Text } from './parts.js'
+import { href, type Params, submitTo, trimField, useRoute } from './route.js'
 import { EntitiesView, EntityView } from './views/entities.js'
 import { GroupView } from './views/group.js'
 import { JobView } from './views/job.js'
@@ -84,7 +84,7 @@ function toggleTheme(): void {
 
 function whyStale({ value, error, silentSeconds }: Live): string {
   if (error === undefined && value?.silentPid !== undefined)
-    return `The application runs as process ${value.silentPid}, but does not answer, so only its files are read.`
+    return `The application runs as process ${value.silentPid}, but does not answer, so only its files are read, and actions fail.`
   if (error === undefined) return `The log has not answered for ${silentSeconds} s.`
   return error.code === LOGGED_OUT ? error.message : 'The log cannot be reached.'
 }
@@ -160,6 +160,7 @@ function Page(): JSX.Element {
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}
+            onChange={trimField}
           />
           <kbd>/</kbd>
         </form>
@@ -195,6 +196,12 @@ function Page(): JSX.Element {
         </button>
       </header>
       <main ref={main} tabIndex={-1} class={isStale ? 'stale' : ''}>
+        {!isStale && live.value?.writerPid !== undefined && (
+          <Note>
+            The application runs as process {live.value.writerPid}, but has no console that answers, so only its files
+            are read, and actions fail. Call <code>listenConsole</code> in it.
+          </Note>
+        )}
         {isStale && <Failure error={{ message: `${whyStale(live)} What you see may be out of date.` }} />}
         <View key={place} view={view} params={params} />
       </main>

@@ -44,3 +44,8 @@ export function submitTo(view: string, fixed: Params = {}): (event: SubmitEvent)
     if (location.hash === before) repeats.dispatchEvent(new Event('submit'))
   }
 }
+
+/** A pasted id often ends in a space. */
+export function trimField({ currentTarget: field }: { currentTarget: HTMLInputElement }): void {
+  field.value = field.value.trim()
+}

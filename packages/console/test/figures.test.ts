@@ -2,7 +2,7 @@
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { type JobAttempt, type JobQueue, listenConsole, type RecordAttempt, Walrus } from 'walrus-log'
+import { type JobAttempt, type JobQueue, listenConsole, type RecordAttempt, Walrus, withTestKit } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { type Measurement, measure } from '../../actors/dist/views/measurements.js'
 import { walrus as runWalrus } from '../../command/test/support/walrus-command.js'
@@ -100,6 +100,27 @@ test.for(['each', 'transformBatch'])("the duration of a record is the handler's 
   expect([durations.length, Math.min(...durations) >= JOB_MS]).toEqual([10, true])
   expect(sum(durations)).toBeLessThan(1.5 * (performance.now() - beganMs))
 })
+
+test('a quick job is not charged for the jobs that block the thread and then throw', async () => {
+  const { walrus } = await openLog()
+  const queue = await walrus.queue<Input>('q')
+  await queue.addAll([0, 1, 2, 3, 4].map((at) => ({ id: String(at), input: { ms: at && JOB_MS, fails: at > 0 } })))
+  queue.work(busy, { parallel: 5, onFailed() {} })
+  await expect.poll(() => queue.counts()).toMatchObject({ done: 1, failed: 4 })
+  const others = (await queue.list('failed')).map(({ durationMs }) => durationMs!)
+  expect((await queue.get('0'))!.durationMs).toBeLessThan(sum(others) / 2)
+})
+
+test('a record that an outage postpones has the time of its last call, and not of the search', () =>
+  withTestKit(async (kit) => {
+    const attempts = listen<RecordAttempt>('walrus-log:record:attempt')
+    const topic = await kit.walrus.topic<number>('t', { codec: 'json' })
+    await Promise.all(Array.from({ length: 16 }, (_, value) => topic.append(value, { key: `k${value}` })))
+    void topic.consumer('g').transformBatch(() => kit.sleep(100).then(() => Promise.reject(new Error('down'))))
+    await kit.advance(1000)
+    const durations = new Set(attempts.map(({ outcome, durationMs }) => `${outcome} ${Math.round(durationMs)}`))
+    expect([...durations]).toEqual(['postponed 100'])
+  }))
 
 test('finished jobs are listed by when they finished, in pages that have each once', async () => {
   const { walrus, url } = await openAll()
@@ -213,10 +234,8 @@ describe.skipIf(!hasChromium)('the page, the command, the metrics and the channe
     const outage = async () => (await command('queue describe q')).workers[0].outage
     await expect.poll(outage).toBe('Error: the index is down')
     const page = await browse(url, 1280)
-    await shows(
-      page.locator('.concern'),
-      /Every batch of q fails.*index is down.*g is retrying 10 records.*index is down/s,
-    )
+    await shows(page.locator('.concern'), /Every batch of q fails\s+10 jobs cannot finish.*index is down/)
+    await shows(page.locator('.concern'), /g is retrying 10 records\s.*index is down/)
     await visit(page, 'queue?topic=q')
     await shows(page, /no job loses an attempt\. Error: the index is down.*every batch fails/s)
     isDown = false

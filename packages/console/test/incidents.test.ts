@@ -1,5 +1,6 @@
 // What the console says during an incident must agree with what the log then does.
 
+import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster, findKey, listenConsole, Walrus } from 'walrus-log'
 import { hasChromium } from '../../../examples/support/chromium.js'
@@ -128,6 +129,63 @@ test("two groups' letters of a compacted topic are all redriven, however far apa
   expect(await valuesIn(topic)).toHaveLength(300)
 })
 
+test("a redrive's preview counts the letters whose ids other jobs have taken", async () => {
+  const { walrus, run } = await openConsole()
+  const queue = await walrus.queue<boolean>('q')
+  queue.work((fails) => (fails ? Promise.reject(new Error('no')) : undefined), { deadLetters: 'dead' })
+  await queue.addAll(['a', 'b', 'c'].map((id) => ({ id, input: true })))
+  await expect.poll(() => queue.counts()).toMatchObject({ failed: 3 })
+  await queue.remove('b')
+  await queue.add(false, { id: 'c', replace: true })
+  expect(await run('planRedrive', { topic: 'dead' })).toMatchObject({ report: { redriven: 3 }, taken: 1 })
+})
+
+test.for(['jobs', 'letters'])(
+  '%s are grouped by a few servers, not by many, and a late cause is not crowded out',
+  async (kind) => {
+    const { walrus, run } = await openConsole()
+    const word = (at: number): string => [...String(at)].map((digit) => 'abcdefghij'[Number(digit)]).join('')
+    const errors = [
+      ...[5432, 5432, 5432, 6379, 6379].map((port) => `connect ECONNREFUSED 10.0.0.1:${port}`),
+      ...Array.from({ length: 200 }, (_, at) => `getaddrinfo ENOTFOUND ${word(at)}.example.org`),
+      ...Array.from({ length: kind === 'jobs' ? 10_100 : 1100 }, (_, at) => `no user ${word(at)}`),
+      ...Array(300).fill('the signing key is missing'),
+    ]
+    const queue = await walrus.queue<string>('q')
+    await queue.addAll(errors.map((input) => ({ input })))
+    const options = { parallel: 500, onFailed() {}, deadLetters: kind === 'jobs' ? undefined : 'dead' }
+    const worker = queue.work((error) => Promise.reject(new Error(error)), options)
+    await expect.poll(() => queue.counts()).toMatchObject({ failed: errors.length })
+    await worker.close()
+    const {
+      groups,
+      errors: listed = groups,
+      end,
+      countedAt,
+    } = await (kind === 'jobs' ? run('failures', { queue: 'q' }) : run('deadLetters', { topic: 'dead' }))
+    expect(listed.slice(0, 4)).toMatchObject([
+      { count: 300, pattern: 'Error: the signing key is missing' },
+      { count: 200, pattern: 'Error: getaddrinfo ENOTFOUND <server>' },
+      { count: 3, pattern: 'Error: connect ECONNREFUSED 10.0.0.1:5432' },
+      { count: 2, pattern: 'Error: connect ECONNREFUSED 10.0.0.1:6379' },
+    ])
+    const [, { pattern }] = listed
+    const done = await (kind === 'jobs'
+      ? run('retryJobs', { queue: 'q', pattern, end, countedAt })
+      : run('discard', { topic: 'dead', pattern }))
+    expect(done.retried ?? done.discarded).toBe(200)
+  },
+)
+
+test('the dry run of a redrive finds a full buffer in a read-only log too', async () => {
+  const { walrus, dir } = await openLog()
+  await (await failOne(walrus, { bufferBytes: 1024 })).append('x'.repeat(2000))
+  await using reader = await Walrus.open(dir, { readOnly: true })
+  const dead = await reader.topic('dead')
+  expect(await dead.discard({ dryRun: true })).toEqual({ discarded: 1, skipped: 0 })
+  await expect(dead.redrive({ dryRun: true, waitMs: 0 })).rejects.toThrow('rows/0 has reached its share')
+})
+
 test('a redrive that fills a buffer stops, and the next one repeats no letter', async () => {
   const { walrus } = await openLog()
   const topic = await walrus.topic<string>('rows', { bufferBytes: 20_000, codec: 'utf8' })
@@ -138,9 +196,7 @@ test('a redrive that fills a buffer stops, and the next one repeats no letter', 
   await topic.caughtUp('g')
   await failing.close()
   const dead = await walrus.topic('dead')
-  await expect(dead.redrive({ waitMs: 50 })).rejects.toThrow(
-    /rows\/0 .* slowest group is "g".* after the first \d+ are/,
-  )
+  await expect(dead.redrive({ waitMs: 50 })).rejects.toThrow(/rows\/0 .* slowest group is "g".* stopped after \d+ dead/)
   await expect(dead.redrive({ dryRun: true, waitMs: 50 })).rejects.toMatchObject({ code: 'TOPIC_FULL' })
   const handled: string[] = []
   await using consumer = topic.consumer('g')
@@ -180,15 +236,21 @@ describe.skipIf(!hasChromium).for(Object.entries(PLACES))('the page of %s', ([, 
       await stage.ready()
     }
     const producer = buffers[0].producer()
-    const fill = async () => {
-      await producer.append(new Uint8Array(2000)).catch(({ code }) => expect(code).toBe('TOPIC_FULL'))
-      return Promise.all(buffers.map(async (topic) => (await topic.stats()).buffer!.fill >= 1))
-    }
-    await expect.poll(fill).toEqual([true, true, true, true])
+    // A buffer may be full only until its next trim, so the appends go on.
+    let isFilling = true
+    const filling = (async () => {
+      for (; isFilling; await setTimeout(20))
+        await producer.append(new Uint8Array(2000)).catch(({ code }) => expect(code).toBe('TOPIC_FULL'))
+    })()
+    onTestFinished(() => {
+      isFilling = false
+      return filling
+    })
     const page = await browse(url, 1280)
     const cards = page.locator('.concern')
     await shows(cards, /^warehouse-writer has stalled, and holds up 3 stages/)
-    expect([await cards.count(), await clipped(page)]).toEqual([1, []])
+    await shows(cards, /^warehouse-writer[^\n]*\nWaiting: parse, enrich, format\. Full: rows(, \w+){3}\.$/)
+    expect(await clipped(page)).toEqual([])
     await shows(page.getByRole('region', { name: 'Flow' }), /buffer · \d+% full.*waits for room.*holds up 3 stages/s)
     await visit(page, 'group?topic=raw&group=parse')
     await shows(page, 'Its output parsed is full, because warehouse-writer is behind on rows.')
@@ -233,6 +295,62 @@ describe.skipIf(!hasChromium)('the page', () => {
     await visit(page, 'topics')
     await dialog.waitFor({ state: 'hidden' })
     await shows(page, /rows\s+\d+% full/)
+  })
+
+  test('refuses a reset if the group has moved on since its preview', async () => {
+    const { walrus, url } = await openConsole()
+    const topic = await walrus.topic<number>('orders', { codec: 'json' })
+    const handleOne = () => topic.append(1).then(() => topic.consumer('charge', ONCE).each(() => {}))
+    await handleOne()
+    const page = await browse(`${url}#/group?topic=orders&group=charge`)
+    await page.getByLabel('Move the cursors to').fill('end')
+    await button(page.locator('main'), 'Reset').click()
+    await shows(page.getByRole('dialog'), '0 records again')
+    await handleOne()
+    await button(page.getByRole('dialog'), 'Reset').click()
+    await shows(page.getByRole('dialog'), 'nothing was changed')
+    expect((await topic.describeGroup('charge')).lag).toBe(0)
+  })
+
+  test('follows a chain of full buffers through a handler that appends by itself', { tags: 'deep' }, async () => {
+    const { walrus, url } = await openConsole()
+    const [raw, rows] = await Promise.all(
+      ['raw', 'rows'].map((name) => walrus.topic<Uint8Array>(name, { bufferBytes: 1024 })),
+    )
+    await rows.createGroup('writer')
+    await rows.append(new Uint8Array(2000))
+    await raw.append(new Uint8Array(2000))
+    await using stage = raw.consumer('parse')
+    void stage.each(({ value }) => rows.append(value))
+    await shows(
+      (await browse(url)).locator('.concern'),
+      /^writer has stalled, and holds up 1 stage.*Full: rows, raw\.$/s,
+    )
+  })
+
+  test('says that a queue waits for room, and shows one card for a full buffer whose group retries', async () => {
+    const { walrus, url } = await openConsole()
+    const rows = await walrus.topic<Uint8Array>('rows', { bufferBytes: 1024 })
+    await rows.append(new Uint8Array(2000))
+    await using sink = rows.consumer('writer')
+    void sink.each(() => Promise.reject(new Error('down')), { retryMs: [DAY_MS] })
+    const queue = await walrus.queue<number>('q')
+    await using _worker = queue.work(() => rows.append(new Uint8Array(1)).then(() => null))
+    await queue.add(1)
+    const page = await browse(url)
+    await shows(
+      page.locator('.concern'),
+      /^rows is full.*writer is retrying 1 record.*q waits for room.*rows\/0 has reached/s,
+    )
+    expect(await page.locator('.concern').count()).toBe(2)
+  })
+
+  test('says that the application has no console, if only its files can be read', async () => {
+    const { walrus, dir } = await openLog()
+    await (await walrus.topic('rows', { codec: 'json' })).append(1)
+    await using reader = await Walrus.open(dir, { readOnly: true })
+    const { url } = await serve(walrus, reader)
+    await shows(await browse(url), `runs as process ${process.pid}, but has no console that answers`)
   })
 
   test('does not promise to fail a record whose consumer has no dead letters', async () => {

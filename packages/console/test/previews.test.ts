@@ -86,12 +86,10 @@ async function letters(world: World): Promise<void> {
     const [planName, name, input] = {
       redrive: ['planRedrive', 'redrive', { ...choice, waitMs: 20 }],
       discard: ['planDiscard', 'discard', choice],
-      // A transaction waits for room, so an edit for a full buffer is only previewed.
       edit: ['planEdit', 'redriveEdited', edit],
     }[how] as [string, string, object]
     const plan: Partial<OutputOf<'planRedrive'>> & { refused?: string } = await run(planName, input)
     expect((await dead.deadLetters()).count).toBe(before.letters)
-    if (how === 'edit' && plan.refused === 'TOPIC_FULL') continue
     const effect = await run(name, input)
     const done = before.letters - (await dead.deadLetters()).count
     // Even a refused redrive leaves no letter pending that it has appended.

@@ -44,7 +44,7 @@ describe.skipIf(!hasChromium)('the page', () => {
     await shows(concerns.first(), /Record 0\/0 has run for 3 min.*mailer.*hanging@example\.org.*process \d+/s)
     await shows(
       concerns.last(),
-      /mailer is retrying 1 record\s+2 records of mails are waiting\. Error: 421: the mail server is busy, try again later$/,
+      /mailer is retrying 1 record\s+Up to 2 records of mails are waiting\. Error: 421: the mail server is busy, try again later$/,
     )
   })
 

@@ -260,7 +260,7 @@ describe('dead letters', () => {
 })
 
 test.each([
-  ['no account 17 for c7@example.org.', 'no account * for *.'],
+  ['no account 17 for c7@example.org.', 'no account * for *'],
   ['order 0b9c2f4e-11aa-4c0e-9d3e-7f2b is late\n    at pay (pay.js:3)', 'order * is late'],
   ['HTTP 503 from 10.0.0.7 after 2.5s', 'HTTP 503 from * after *'],
   ['failed with status code 404, id 404', 'failed with status code 404, id *'],

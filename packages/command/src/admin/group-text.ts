@@ -153,7 +153,7 @@ export function resetText(
   const name = `group ${printable(group)} of topic ${topic}${date === undefined ? '' : ` to ${date}`}`
   if (effect === undefined) return `Reset ${name}\n${table}`
   const bound = effect.isExact ? '' : 'up to '
-  const change = `The group would get ${bound}${counted(effect.again, 'record')} again, and skip ${bound}${count(effect.skipped)}`
+  const change = `The group would get ${bound}${counted(effect.again, 'record')} again, and skip ${bound}${count(effect.skipped)}, unless it is a sink that stores its own positions`
   return `Would reset ${name}\n${table}\n${change}\n${dryRunText(members, 'pause the group and let it finish, or ')}`
 }
 

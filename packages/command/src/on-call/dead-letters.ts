@@ -68,15 +68,18 @@ async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: 
     stderr.line(hint)
 }
 
+const ERRORS_SHOWN = 50
+
 function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf<'deadLetters'>, stdout: Output): void {
   stdout.line(`${counted(chosen, 'dead letter')} pending in ${topic}`)
-  const rows = errors.map((error) => [
+  const shown = errors.slice(0, ERRORS_SHOWN)
+  const rows = shown.map((error) => [
     ...[error.pattern, error.topic, error.group].map(printable),
     count(error.count),
     timeText(error.lastAt),
   ])
   if (rows.length > 0) stdout.line(renderTable(['error', 'topic', 'group', 'letters', 'last'], rows, stdout))
-  const others = errors.reduce((left, error) => left - error.count, chosen)
+  const others = shown.reduce((left, error) => left - error.count, chosen)
   if (others > 0) stdout.line(`${counted(others, 'letter')} with other errors; select them with --group or --error`)
   for (const { partition, offset, timestamp, key, value, deadLetter } of letters) {
     stdout.line(
@@ -135,6 +138,10 @@ async function change(
       printable(
         `the group ${missing.group} of ${missing.topic} no longer exists, so nobody gets its ${counted(missing.count, 'letter')} unless a group of that name starts again`,
       ),
+    )
+  if (plan !== undefined && 'taken' in plan && plan.taken > 0)
+    stderr.line(
+      `other jobs now have the ids of at least ${counted(plan.taken, 'letter')}, whose redrive then runs nothing`,
     )
   if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
   if (superseded > 0)

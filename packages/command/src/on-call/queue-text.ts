@@ -51,9 +51,10 @@ function overlongLines({ queue, oldestRunning: oldest, usualSeconds }: QueueDesc
 }
 
 const workerLines = ({ queue, workers = [] }: QueueDescription): string[] =>
-  workers.flatMap(({ blockedSeconds, outage, ...worker }) => {
+  workers.flatMap(({ blockedSeconds, outage, shortage, ...worker }) => {
     const name = `The worker of ${queue} in ${processText(worker)}`
     if (blockedSeconds !== undefined) return `${name} has been blocked for ${timeLeft(blockedSeconds)}`
+    if (shortage !== undefined) return `${name} waits for room: ${printable(shortage)}`
     return outage === undefined ? [] : `${name} fails in every call: ${printable(outage.split('\n', 1)[0])}`
   })
 

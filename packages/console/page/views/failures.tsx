@@ -87,6 +87,15 @@ async function planRetry(choice: Choice): Promise<Plan> {
   }
 }
 
+export const RetryGroupAction = (choice: Required<Choice>): JSX.Element => (
+  <Action
+    label="Retry these"
+    title="Retry the jobs with this error?"
+    topic={choice.queue}
+    plan={() => planRetry(choice)}
+  />
+)
+
 export function Failures({ queue: described, tenant }: { queue: Queue; tenant: string | undefined }): JSX.Element {
   const { queue } = described
   const loaded = useFailures(described, tenant)
@@ -137,13 +146,7 @@ export function Failures({ queue: described, tenant }: { queue: Queue; tenant: s
                 count(jobs),
                 <Time key="first" ms={firstAt} isRelative />,
                 <Time key="last" ms={lastAt} isRelative />,
-                <Action
-                  key="retry"
-                  label="Retry these"
-                  title="Retry the jobs with this error?"
-                  topic={queue}
-                  plan={() => planRetry({ queue, tenant, pattern })}
-                />,
+                <RetryGroupAction key="retry" {...{ queue, tenant, pattern }} />,
               ])}
             />
             {others > 0 && <Note>And {counted(others, 'job')} with other errors.</Note>}

@@ -5,8 +5,8 @@ import { useRef } from 'preact/hooks'
 import type { Shown } from '../../dist/index.js'
 import { Action, type Plan } from '../actions.js'
 import { ALONE } from '../attention.js'
-import { bottlenecksOf, waitOf } from '../backpressure.js'
-import { call, settings, useCall } from '../calls.js'
+import { bottlenecksOf, causedBy, waitOf } from '../backpressure.js'
+import { call, type OutputOf, settings, useCall } from '../calls.js'
 import { Chart } from '../chart.js'
 import { count, counted, duration, position, withZone } from '../format.js'
 import { lettersOfGroup, useLive } from '../live.js'
@@ -41,17 +41,36 @@ const planPause = (name: Name): Plan => ({
   },
 })
 
-const planResume = (name: Name, lag: number): Plan => ({
-  effect: `Its consumers continue at the cursors, with ${counted(lag, 'record')} waiting.`,
+/** The lag also counts the offsets that hold no record for this group. */
+async function waitingIn(name: Name): Promise<string> {
+  const { skipped, isExact } = (await call('planReset', { ...name, to: 'end' })).effect!
+  return `${isExact ? '' : 'up to '}${counted(skipped, 'record')}`
+}
+
+const planResume = async (name: Name): Promise<Plan> => ({
+  effect: `Its consumers continue at the cursors, with ${await waitingIn(name)} waiting.`,
   run: () => call('resumeGroup', name).then(() => 'The group is resumed.'),
 })
 
+/** What a reset's preview rests on. A count that has stopped early may differ each time. */
+const basisOf = ({ partitions, effect }: OutputOf<'planReset'>): string =>
+  JSON.stringify([partitions.map(({ from }) => from), effect!.isExact && effect])
+
 async function planReset(name: Name, given: string, isPaused: boolean): Promise<Plan> {
-  const { partitions, members, effect } = await call('planReset', { ...name, to: position(given) })
+  const planned = await call('planReset', { ...name, to: position(given) })
+  const { partitions, members, effect } = planned
   const { again, skipped, isExact } = effect!
   const bound = isExact ? '' : 'up to '
   // Reset to the previewed offsets, because `end` or a time could resolve differently a moment later.
   const to = Object.fromEntries(partitions.map(({ partition, to }) => [partition, to]))
+  const run = async (): Promise<string> => {
+    if (basisOf(await call('planReset', { ...name, to })) !== basisOf(planned))
+      throw new Error(
+        'The group has handled records since this preview, so nothing was changed. Cancel, and preview the reset again.',
+      )
+    await call('resetGroup', { ...name, to })
+    return 'The cursors are moved.'
+  }
   const rows = partitions.map(({ partition, from, to, lag }) => [
     partition,
     from === null ? '–' : count(from),
@@ -66,6 +85,7 @@ async function planReset(name: Name, given: string, isPaused: boolean): Promise<
           <strong>skip {bound + count(skipped)}</strong>. Its retries are forgotten. Redriven copies are records too,
           and come again with their originals.
         </p>
+        <p>A sink that stores its own positions ignores the cursors, and continues at those.</p>
         <p class="faint">
           Target: <Text text={given} />
         </p>
@@ -79,15 +99,15 @@ async function planReset(name: Name, given: string, isPaused: boolean): Promise<
         )}
       </>
     ),
-    run: members > 0 ? undefined : () => call('resetGroup', { ...name, to }).then(() => 'The cursors are moved.'),
+    run: members > 0 ? undefined : run,
   }
 }
 
 async function planDeletion(name: Name): Promise<Plan> {
-  const { lag, members } = await call('planGroupDeletion', name)
+  const { members } = await call('planGroupDeletion', name)
   if (members.length > 0) return { effect: `It has ${counted(members.length, 'member')}. Stop them first.` }
   return {
-    effect: `Its cursors are deleted, with a lag of ${counted(lag, 'record')}. Its next consumer starts a new group. This cannot be undone.`,
+    effect: `Its cursors are deleted, with ${await waitingIn(name)} waiting. Its next consumer starts a new group. This cannot be undone.`,
     run: async () => {
       await call('deleteGroup', name)
       location.hash = href('groups')
@@ -104,6 +124,7 @@ export const outputLinks = (outputs: readonly string[]): JSX.Element[] =>
     </a>
   ))
 
+const LACK_OF_ROOM = /\b(?:TOPIC|DISK)_FULL: /
 const IN_FLIGHT_SHOWN = 100
 const IN_FLIGHT_AT_ONCE = 20
 
@@ -172,7 +193,11 @@ function InFlight(name: Name): JSX.Element {
                   )}
                 </span>,
                 <Badge key="state" tone={state === 'running' && !isAlone ? 'info' : 'warning'}>
-                  {isAlone ? 'running alone' : state}
+                  {isAlone
+                    ? 'running alone'
+                    : state === 'retrying' && LACK_OF_ROOM.test(error ?? '')
+                      ? 'waits for room'
+                      : state}
                 </Badge>,
                 attempt,
                 startedAt === null ? '–' : <Time key="started" ms={startedAt} isRelative />,
@@ -210,8 +235,20 @@ function InFlight(name: Name): JSX.Element {
   )
 }
 
-function AwaitedRoom({ topic, group }: Name): JSX.Element | null {
-  const wait = waitOf(bottlenecksOf(useLive().value?.topics ?? []), topic, group)
+function Backpressure({ topic, group }: Name): JSX.Element | null {
+  const bottlenecks = bottlenecksOf(useLive().value?.topics ?? [])
+  const held = causedBy(bottlenecks, topic, group)
+  if (held !== undefined)
+    return (
+      <Card title="Holds a full buffer">
+        <Note>
+          <Text
+            text={`Full: ${held.buffers.join(', ')}.${held.stages.length > 0 ? ` Waiting: ${held.stages.map((stage) => stage.group).join(', ')}.` : ''}`}
+          />
+        </Note>
+      </Card>
+    )
+  const wait = waitOf(bottlenecks, topic, group)
   if (wait === undefined) return null
   const { output, cause } = wait
   return (
@@ -258,21 +295,15 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
       >
         {value?.isPaused && <Badge tone="warning">paused</Badge>}
         {value?.isPaused && (
-          <Action
-            label="Resume"
-            title="Resume this group?"
-            topic={topic}
-            isPrimary
-            plan={() => planResume(name, value.lag)}
-          />
+          <Action label="Resume" title={`Resume ${group}?`} topic={topic} isPrimary plan={() => planResume(name)} />
         )}
         {value && !value.isPaused && (
-          <Action label="Pause" title="Pause this group?" topic={topic} plan={() => planPause(name)} />
+          <Action label="Pause" title={`Pause ${group}?`} topic={topic} plan={() => planPause(name)} />
         )}
         {value && (
           <Action
             label="Delete"
-            title="Delete this group?"
+            title={`Delete the group ${group}?`}
             topic={topic}
             isDestructive
             plan={() => planDeletion(name)}
@@ -292,7 +323,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 ['Dropped unread', count(dropped), dropped > 0 && 'bad'],
               ]}
             />
-            <AwaitedRoom {...name} />
+            <Backpressure {...name} />
             <InFlight {...name} />
             {outputs && (
               <Card title="Writes to">
@@ -361,7 +392,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                   />
                   <Action
                     label="Reset"
-                    title="Move the cursors of this group?"
+                    title={`Move the cursors of ${group}?`}
                     topic={topic}
                     isDestructive
                     plan={() => planReset(name, target(), value?.isPaused === true)}

@@ -6,6 +6,7 @@ import { useCall } from '../calls.js'
 import { count, counted, shortId } from '../format.js'
 import { Await, Badge, Card, Table, Text, Time } from '../parts.js'
 import { href } from '../route.js'
+import { RetryGroupAction } from './failures.js'
 import { JobActions, planClear, RetryDelayedAction, RetryFilteredAction } from './job-actions.js'
 import { CANCELLING, hasErrors, JobLink, JobPreview, type Listing, POLL_MS, STATES } from './job-parts.js'
 
@@ -34,6 +35,16 @@ function Pages({ ends, next, ...params }: Listing & { next: string | undefined }
       </nav>
     </footer>
   )
+}
+
+/** How many jobs have the error, if they fill several pages. */
+function Matches({ topic, state, tenant, error }: Listing & { error: string }): JSX.Element {
+  const { value } = useCall(
+    'planRetryJobs',
+    { queue: topic, tenant, error, delayed: state === 'delayed' },
+    SEARCH_POLL_MS,
+  )
+  return <span>{value && counted(value.count, 'job')}</span>
 }
 
 export function Jobs(listing: Listing): JSX.Element {
@@ -68,6 +79,10 @@ export function Jobs(listing: Listing): JSX.Element {
           {isComplete
             ? (tenant ?? error ?? pattern) !== undefined && loaded.value && counted(loaded.value.jobs.length, 'job')
             : `${time === 'Finished' ? 'newest' : time === 'Due' ? 'soonest' : 'oldest'} first`}
+          {!isComplete && error !== undefined && <Matches {...listing} error={error} />}
+          {state === 'failed' && pattern !== undefined && error === undefined && Boolean(loaded.value?.jobs.length) && (
+            <RetryGroupAction {...{ queue: topic, tenant, pattern }} />
+          )}
           {state === 'delayed' && Boolean(loaded.value?.jobs.length) && <RetryDelayedAction {...listing} />}
           {state === 'failed' && error !== undefined && Boolean(loaded.value?.jobs.length) && (
             <RetryFilteredAction {...listing} error={error} />

@@ -9,12 +9,9 @@ import { Note, Preview, Table, Text } from '../parts.js'
 
 type Choice = Omit<InputOf<'redrive'>, 'limit' | 'waitMs'>
 
-/** A buffer that takes no letter for this long is stalled, and not merely busy. */
-const WAIT_MS = 5000
-
 async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
   const plan: OutputOf<'planRedrive' | 'planDiscard'> =
-    how === 'redrive' ? await call('planRedrive', { ...choice, waitMs: WAIT_MS }) : await call('planDiscard', choice)
+    how === 'redrive' ? await call('planRedrive', choice) : await call('planDiscard', choice)
   const {
     count: matching,
     errors,
@@ -24,7 +21,7 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
   if (matching === 0) return { effect: 'No such dead letter is pending any more.' }
   const { redriven: chosen, superseded = 0 } =
     'redriven' in plan.report ? plan.report : { redriven: plan.report.discarded }
-  const missing = 'missing' in plan ? plan.missing : []
+  const { missing = [], taken = 0 } = 'missing' in plan ? plan : {}
   const left = `${counted(superseded, 'dead letter')} cannot be redriven, because a compacted topic has a newer record with the same key.`
   if (chosen === 0) return { effect: left }
   const letters = <strong>{counted(chosen, 'dead letter')}</strong>
@@ -48,6 +45,12 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
           </p>
         )}
         {superseded > 0 && <p>{left}</p>}
+        {taken > 0 && (
+          <p class="error">
+            Other jobs now have the ids of at least {counted(taken, 'letter')}. The redrive of such a letter runs
+            nothing.
+          </p>
+        )}
         {missing.map(({ topic, group, count: each }) => (
           <p key={`${topic}/${group}`} class="error">
             <Text
@@ -74,7 +77,7 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
     run: async () => {
       if (how === 'discard')
         return `Discarded ${counted((await call('discard', { ...choice, ends })).discarded, 'dead letter')}.`
-      return `Redrove ${counted((await call('redrive', { ...choice, ends, waitMs: WAIT_MS })).redriven, 'dead letter')}.`
+      return `Redrove ${counted((await call('redrive', { ...choice, ends })).redriven, 'dead letter')}.`
     },
   }
 }

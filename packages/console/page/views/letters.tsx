@@ -10,14 +10,21 @@ import { LetterActions } from './letter-actions.js'
 import { RecordLink } from './records.js'
 import { Tabs } from './topic.js'
 
-/** Keeps the first view fast however many letters there are. An action's preview counts all of them. */
+/** Keeps the first view fast however many letters there are. A selection, and an action's preview, count all of them. */
 const EXAMINED_MAX = 20_000
+const POLL_MS = 3000
+const ALL_POLL_MS = 15_000
 const ERRORS_SHOWN = 100
 
-export function LettersView({ topic = '', source, group, pattern }: Params): JSX.Element {
+export function LettersView({ topic = '', source, group, pattern, all }: Params): JSX.Element {
   const choice = { topic, source, group, pattern }
   const overview = useLive().value
-  const loaded = useCall('deadLetters', { ...choice, examineMax: EXAMINED_MAX }, 3000)
+  const countsAll = (source ?? group ?? pattern ?? all) !== undefined
+  const loaded = useCall(
+    'deadLetters',
+    { ...choice, examineMax: countsAll ? undefined : EXAMINED_MAX },
+    countsAll ? ALL_POLL_MS : POLL_MS,
+  )
   return (
     <>
       <Heading kind="Dead letters" title={topic}>
@@ -65,7 +72,8 @@ export function LettersView({ topic = '', source, group, pattern }: Params): JSX
               {errors.length > ERRORS_SHOWN && <Note>These are the {ERRORS_SHOWN} most frequent errors.</Note>}
               {!isComplete && (
                 <Note>
-                  Only the oldest {count(EXAMINED_MAX)} of up to {count(pending)} are counted here.
+                  Only the oldest {count(EXAMINED_MAX)} of up to {count(pending)} are counted here.{' '}
+                  <a href={href('letters', { topic, all: 1 })}>Count all</a>
                 </Note>
               )}
             </Card>

@@ -6,7 +6,7 @@ import { FULL, ownerName } from '../attention.js'
 import { useCall } from '../calls.js'
 import { count, duration, shortId } from '../format.js'
 import { Await, Badge, Card, Failure, Field, Figures, Heading, Table, Text, Time } from '../parts.js'
-import { href, type Params, submitTo } from '../route.js'
+import { href, type Params, submitTo, trimField } from '../route.js'
 import { Failures } from './failures.js'
 import { PauseAction } from './job-actions.js'
 import { JobCharts } from './job-charts.js'
@@ -18,12 +18,14 @@ const processOf = ({ host, pid }: { host: string | null; pid: number | null }): 
   host === null || pid === null ? 'an unknown process' : ownerName({ member: { host, pid } })
 
 /** A pasted id often has a space at one end. */
-function trimField({ currentTarget: field }: { currentTarget: HTMLInputElement }): void {
-  field.value = field.value.trim()
-}
-
-function WorkerState({ blockedSeconds, outage, running }: NonNullable<Queue['workers']>[number]): JSX.Element {
+function WorkerState({
+  blockedSeconds,
+  outage,
+  shortage,
+  running,
+}: NonNullable<Queue['workers']>[number]): JSX.Element {
   if (blockedSeconds !== undefined) return <Badge tone="bad">{`blocked for ${duration(blockedSeconds)}`}</Badge>
+  if (shortage !== undefined) return <Badge tone="warning">waits for room</Badge>
   if (outage !== undefined) return <Badge tone="bad">every batch fails</Badge>
   return <span>{running > 0 ? 'busy' : 'idle'}</span>
 }
@@ -63,6 +65,9 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
 
 function Outage({ workers }: Queue): JSX.Element | null {
   const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
+  const shortage = workers?.find((worker) => worker.shortage !== undefined)?.shortage
+  if (shortage !== undefined)
+    return <Failure error={{ message: `Jobs wait for room, which costs no attempt: ${shortage}` }} />
   if (outage === undefined) return null
   return (
     <Failure error={{ message: `Every batch fails, so the worker pauses, and no job loses an attempt. ${outage}` }} />
@@ -153,7 +158,7 @@ export function QueueView(params: Params): JSX.Element {
                     </strong>{' '}
                     are listed.
                   </span>
-                  <a href={href('queue', { topic, state, error })}>Show all tenants</a>
+                  <a href={href('queue', { topic, state, span, error })}>Show all tenants</a>
                 </p>
               )}
               {error !== undefined && (
@@ -161,7 +166,7 @@ export function QueueView(params: Params): JSX.Element {
                   <span>
                     Only the jobs <WithError error={error} /> are listed. Case matters.
                   </span>
-                  <a href={href('queue', { topic, state, tenant })}>Show all errors</a>
+                  <a href={href('queue', { topic, state, span, tenant })}>Show all errors</a>
                 </p>
               )}
               {pattern !== undefined && (
@@ -173,7 +178,7 @@ export function QueueView(params: Params): JSX.Element {
                     </strong>{' '}
                     are listed.
                   </span>
-                  <a href={href('queue', { topic, state, tenant })}>Show all errors</a>
+                  <a href={href('queue', { topic, state, span, tenant })}>Show all errors</a>
                 </p>
               )}
             </Card>

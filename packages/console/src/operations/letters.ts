@@ -29,8 +29,14 @@ const CHOICE = {
   ends: z.array(whole).optional().describe('an array of offsets'),
 }
 
+/** Each takes a request to its queue. */
+const JOBS_CHECKED_MAX = 1000
+
+/** A buffer that takes no letter for this long is stalled, and not merely busy. */
+const WAIT_MS = 5000
+
 const CHANGE = { ...CHOICE, limit: optionalWhole }
-const REDRIVE = { ...CHANGE, waitMs: optionalWhole }
+const REDRIVE = { ...CHANGE, waitMs: whole.default(WAIT_MS) }
 
 async function listLetters(
   { walrus, signal, decode }: Context,
@@ -64,7 +70,7 @@ export const LETTER_OPERATIONS = {
     },
     listLetters,
   ),
-  /** `missing` has the groups that no longer exist, so that nobody gets their letters. */
+  /** `missing` has the groups that no longer exist, so that nobody gets their letters. For `taken`, see `countTaken`. */
   planRedrive: operation({ prefersWriter: true }, REDRIVE, async (context, { limit, waitMs, ...choice }) => {
     const list = await listLetters(context, { ...choice, limit: 1 })
     const report = await redrive(context, { ...choice, ends: choice.ends ?? list.ends, limit, waitMs }, true)
@@ -73,7 +79,7 @@ export const LETTER_OPERATIONS = {
       const readers = await readersOf(context, origin)
       for (const each of own) if (readers?.includes(each.group) === false) missing.push(each)
     }
-    return { list, report, missing }
+    return { list, report, missing, taken: await countTaken(context, { ...choice, limit }, list.groups) }
   }),
   redrive: operation({ isAction: true }, REDRIVE, redrive),
   planDiscard: operation({}, CHANGE, async (context, { limit, ...choice }) => {
@@ -99,8 +105,29 @@ async function discard(
   return (await existingTopic(walrus, topic)).discard({ ...filter, topic: source, dryRun, signal })
 }
 
+/** Of the first letters of jobs: how many would add no job, because a newer job, or one that has not failed, has their id. */
+async function countTaken(
+  { walrus, signal }: Context,
+  { topic, source: _source, limit = JOBS_CHECKED_MAX, ...filter }: z.output<z.ZodObject<typeof CHANGE>>,
+  groups: DeadLetterList['groups'],
+): Promise<number> {
+  const queues = (await walrus.topics()).filter(
+    ({ name, owner }) => owner === 'queue' && groups.some((each) => each.topic === name),
+  )
+  let taken = 0
+  for (const { name } of queues) {
+    const queue = await walrus.queue(name, { mustExist: true, signal })
+    const options = { ...filter, topic: name, limit: Math.min(limit, JOBS_CHECKED_MAX), signal }
+    for (const { record, cause } of (await (await existingTopic(walrus, topic)).deadLetters(options)).letters) {
+      const holder = await queue.admin.sent(record.keyText ?? '', { signal })
+      if (holder !== null && (holder.state !== 'failed' || holder.job > cause.offset)) taken++
+    }
+  }
+  return taken
+}
+
 /** The groups of a topic that letters return to. Undefined if the topic is gone, the caller may not list them, or letters are not meant for one of them. */
-async function readersOf({ walrus, signal }: Context, name: string): Promise<string[] | undefined> {
+export async function readersOf({ walrus, signal }: Context, name: string): Promise<string[] | undefined> {
   try {
     const origin = await existingTopic(walrus, name)
     const { owner, cleanup } = origin.config

@@ -41,6 +41,8 @@ interface DescribedWorker {
   blockedSeconds?: number
   /** The last error, while every call of its `workBatch` fails. */
   outage?: string
+  /** What is full, while its jobs wait for room. */
+  shortage?: string
 }
 
 /** A queue's attempts by minute. Its service has been counting since `sinceMs`. */

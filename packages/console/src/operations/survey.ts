@@ -132,6 +132,8 @@ const QUEUE_ANSWER_MS = 5000
 const NEW_DROPS_MS = 86_400_000
 /** The members of a group with less lag than this are not asked what they are running. */
 const ASKING_LAG_SECONDS = 5
+/** The buffer that a `TOPIC_FULL` names. */
+const FULL_BUFFER = /\bTOPIC_FULL: ([^\s/]+)\/\d+ /
 
 const surveys = new WeakMap<Walrus, Survey>()
 
@@ -334,7 +336,7 @@ export class Survey {
 async function inFlightOf(
   { topic, forbidden }: Entry,
   summary: GroupSummary,
-): Promise<Pick<GroupSummary, 'running' | 'error'> | undefined> {
+): Promise<Pick<GroupSummary, 'running' | 'error' | 'outputs'> | undefined> {
   const { group, members, blocked, lagSeconds = 0 } = summary
   if (members === 0 || blocked || lagSeconds < ASKING_LAG_SECONDS || forbidden.has(group)) return undefined
   try {
@@ -343,11 +345,15 @@ async function inFlightOf(
     const running = records
       .filter(({ state }) => state === 'running')
       .sort((one, other) => one.startedAt! - other.startedAt!)
-    if (running.length === 0) return { error }
+    // Only a transaction records its outputs. A handler's own append shows one when it is refused.
+    const full = FULL_BUFFER.exec(error ?? '')?.[1]
+    const outputs = full === undefined ? summary.outputs : [...new Set([full, ...(summary.outputs ?? [])])]
+    if (running.length === 0) return { error, outputs }
     const { partition, offset, key, member, startedAt, isAlone } = running.find(({ isAlone }) => isAlone) ?? running[0]
     const seconds = Math.max(Date.now() - startedAt!, 0) / 1000
     return {
       error,
+      outputs,
       running: { partition, offset, key: key && showBytes(key), member, seconds, ...(isAlone && { isAlone }) },
     }
   } catch (error) {
@@ -398,7 +404,7 @@ function weightOf({ summary }: Entry): number {
     buffer?.bytes ||
     queue?.counts.waiting ||
     queue?.oldestRunning?.isOverlong ||
-    queue?.workers?.some(({ blockedSeconds, outage }) => blockedSeconds ?? outage) ||
+    queue?.workers?.some(({ blockedSeconds, outage, shortage }) => blockedSeconds ?? outage ?? shortage) ||
     groups.some(({ lag }) => lag > 0)
   // Before the first sample, only the name can suggest a dead-letter topic.
   const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)

@@ -32,6 +32,8 @@ export const OPERATIONS = {
     ...(await Survey.of(walrus).overview(changed)),
     /** A log that is open read-only cannot see the members of its groups. */
     knowsMembers: !walrus.isReadOnly,
+    /** The process that writes a log whose files are read. Whether it is blocked is not known. */
+    writerPid: walrus.isReadOnly ? (await walrus.publishedStats())?.pid : undefined,
     /** `walrus console` sets this if the application has not answered, so that only the files were read. */
     silentPid: undefined as number | undefined,
   })),

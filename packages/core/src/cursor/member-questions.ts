@@ -18,6 +18,9 @@ export const REPAIR_MS = 5000
 /** The limit on a group's open questions. */
 export const QUESTIONS_MAX = 100
 
+/** Asking to fail this offset changes nothing, and is refused if a real one would be. A member of 0.9.0 never refuses it. */
+export const PROBED_OFFSET = Number.MAX_SAFE_INTEGER
+
 export type Question =
   | {
       /** Asks for the records in flight. */

@@ -135,7 +135,7 @@ export class Backpressure {
     }
     const isFull = (fill: BufferFill, partitions: number[]): boolean => partitions.every((at) => roomOf(fill, at) <= 0)
     this.#isChecking = true
-    this.#client.writableControl.checkBuffer(topic).then(
+    this.#client.control.checkBuffer(topic).then(
       (fill) =>
         apply((partitions) =>
           fill !== null && isFull(fill, partitions)

@@ -29,6 +29,16 @@ export interface BufferStats {
   slowestGroup: string | null
 }
 
+export function bufferStats({ bufferBytes, partitions }: BufferFill): BufferStats {
+  const fullest = partitions.reduce((most, each) => (each.bytes > most.bytes ? each : most))
+  return {
+    bytesMax: bufferBytes,
+    bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+    fill: (fullest.bytes * partitions.length) / bufferBytes,
+    slowestGroup: fullest.slowestGroup,
+  }
+}
+
 /** A leader or an owner accepts this much beyond a partition's share, for the batches that were sent before their producers knew. */
 export const OVERSHOOT_BYTES_MAX = 16 * 1024 * 1024
 

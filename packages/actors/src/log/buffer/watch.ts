@@ -18,8 +18,8 @@ import { ringClients } from '../client/ring-clients.js'
 import { SharedPartition } from '../common/shared-partition.js'
 import type { TopicBufferStats } from '../stats/stats.js'
 import { Credit } from './credit.js'
-import { type BufferKey, bufferStats, TRIM_MS } from './keeper.js'
-import { type BufferFill, type BufferStats, roomOf } from './protocol.js'
+import { type BufferKey, TRIM_MS } from './keeper.js'
+import { type BufferFill, type BufferStats, bufferStats, roomOf } from './protocol.js'
 
 export interface BufferWatchOptions {
   memory: SharedMemory

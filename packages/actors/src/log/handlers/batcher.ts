@@ -12,6 +12,7 @@ import { after, performance } from '../../runtime/timers.js'
 import { nextTurn } from '../client/turn.js'
 import { BatchCall } from './batch-call.js'
 import type { BatchLimits } from './batch-limits.js'
+import { CallTimer } from './call-timer.js'
 import { Evidence } from './evidence.js'
 import { Split, spread } from './split.js'
 import { pauseForOutage } from './split-calls.js'
@@ -23,6 +24,8 @@ const BYTES_MAX = 8 * 1024 * 1024
 const DOUBT_PAUSES = 3
 
 export interface BatchItem {
+  /** It times each of the item's calls. */
+  readonly callTimer: CallTimer | undefined
   /** Unique, and the same for each attempt. */
   readonly id: string
   readonly attempt: number
@@ -198,7 +201,13 @@ export class Batcher<Item extends BatchItem, Result = never> {
     const running = { call, wanted: items.length }
     for (const entry of entries) entry.running = running
     const [rank, evidence, startedMs] = [split.rankOf(items[0].attempt), this.#evidence, performance.now()]
-    const outcome = await call.run((signal) => engine.call({ items, signal, rank, evidence }), engine.limits.timeoutMs)
+    const timers = items.map(({ callTimer }) => callTimer).filter((timer) => timer !== undefined)
+    for (const timer of timers) timer.start(startedMs)
+    const called = call.run((signal) => engine.call({ items, signal, rank, evidence }), engine.limits.timeoutMs)
+    CallTimer.yieldedTogether(timers)
+    const outcome = await called
+    const endedMs = performance.now()
+    for (const timer of timers) timer.stop(endedMs)
     for (const entry of entries) entry.running = undefined
     if ('result' in outcome) {
       split.succeeded()

@@ -24,11 +24,17 @@ export class CallTimer {
   start(nowMs = performance.now()): void {
     this.#startedMs = nowMs
     this.#seenMs = startsMs
+    this.#durationMs = undefined
   }
 
-  /** Call when the handler has returned, or reached its first `await`. */
+  /** Undoes the start of an item that has yet to get into a batch. */
+  cancel(): void {
+    this.#startedMs = undefined
+  }
+
+  /** Call when the handler has returned, thrown, or reached its first `await`. */
   yielded(nowMs = performance.now()): void {
-    const tookMs = nowMs - this.#startedMs!
+    const tookMs = nowMs - (this.#startedMs ?? nowMs)
     if (tookMs < SLOW_MS) return
     // A tick that a microtask requests follows all other microtasks.
     if (startsMs === earlierStartsMs) queueMicrotask(() => nextTick(endTurn))
@@ -42,7 +48,7 @@ export class CallTimer {
     for (const timer of timers) timer.#seenMs = startsMs
   }
 
-  /** Returns the call's duration, which later stops do not change. It is 0 without a start. */
+  /** Returns the call's duration, which only another start changes. It is 0 without a start. */
   stop(nowMs?: number): number {
     if (this.#durationMs !== undefined) return this.#durationMs
     const elapsedMs = this.#startedMs === undefined ? 0 : (nowMs ?? performance.now()) - this.#startedMs

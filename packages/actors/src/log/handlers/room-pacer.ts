@@ -28,6 +28,7 @@ export class RoomPacer {
   /** When the last write that was refused is repeated. */
   #refusedUntilMs = LONG_AGO
   #warnedMs = LONG_AGO
+  #why = ''
   #pause: Promise<void> | undefined
   #endPause: (() => void) | undefined
 
@@ -41,6 +42,11 @@ export class RoomPacer {
   /** Whether nothing has waited for room lately. */
   get isQuiet(): boolean {
     return performance.now() > this.#untilMs + QUIET_MS
+  }
+
+  /** What is full, while something is postponed. */
+  get shortage(): string | undefined {
+    return this.#untilMs > LONG_AGO && this.#untilMs > performance.now() ? this.#why : undefined
   }
 
   /** Returns how long to postpone the call or dead letter that has failed with `error`: at least `leastMs`. */
@@ -84,10 +90,10 @@ export class RoomPacer {
     if (this.isQuiet) this.#sinceMs = nowMs
     this.#untilMs = Math.max(this.#untilMs, nowMs + ms)
     const refusal = this.noteRefusal(error, ms)
+    this.#why = refusal?.code === 'TOPIC_FULL' ? refusal.message : "the log's disk is full; free some space"
     if (this.#warnedMs >= this.#sinceMs || nowMs - this.#warnedMs < WARNING_MS) return ms
     this.#warnedMs = nowMs
-    const why = refusal?.code === 'TOPIC_FULL' ? refusal.message : "the log's disk is full; free some space"
-    const words = `${this.#subject} waits for room, which costs no attempt, and continues by itself: ${why}`
+    const words = `${this.#subject} waits for room, which costs no attempt, and continues by itself: ${this.#why}`
     emitWarning({ words, code: this.#code })
     return ms
   }

@@ -3,7 +3,7 @@
 import { performance } from '../../runtime/timers.js'
 import type { BatchLimits } from '../handlers/batch-limits.js'
 import { Batcher, type BatchItem, type Part } from '../handlers/batcher.js'
-import { CallTimer } from '../handlers/call-timer.js'
+import type { CallTimer } from '../handlers/call-timer.js'
 import { errorText } from '../handlers/error-text.js'
 import { excuseOf, hasCode } from '../handlers/verdict.js'
 import { callWorkBatch, type EncodedJob, type EncodedResults } from './batch-context.js'
@@ -83,17 +83,16 @@ export class JobBatches implements JobCaller {
     const { codec, walrus, watch, topic } = this.#host
     const handle = this.#handle
     const jobs = items.map(({ job }) => job)
-    const startTimers = (nowMs = performance.now()): void => {
+    const onSent = (): void => {
+      const nowMs = performance.now()
       for (const { callTimer } of items) callTimer.start(nowMs)
     }
-    if (typeof handle !== 'function') return handle.callBatch(jobs, signal, startTimers)
+    if (typeof handle !== 'function') return handle.callBatch(jobs, signal, onSent)
     // No single job is blamed if the batch blocks the thread, and neither is a job that runs beside it.
     const call: Watched = { job: 0, wordAt: -1, name: `a batch of queue ${topic}`, excusedMs: 0, blockedMs: 0 }
-    startTimers(watch.begin(call))
+    watch.begin(call)
     try {
-      const called = callWorkBatch(handle, codec, jobs, { signal, walrus })
-      CallTimer.yieldedTogether(items.map(({ callTimer }) => callTimer))
-      return await called
+      return await callWorkBatch(handle, codec, jobs, { signal, walrus })
     } finally {
       watch.end(call)
     }

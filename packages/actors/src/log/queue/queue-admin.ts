@@ -67,17 +67,19 @@ export class QueueAdmin {
   ): Promise<{ groups: FailureGroup[]; others: number; seen: number; nowMs: number }> {
     const { tenant, signal } = checkJobsOptions(options)
     const { seen, nowMs } = await ask(this.#service, { op: 'status' }, { signal })
-    const groups = new FailureGroups()
-    let after: number | null = null
-    do {
-      const page: QueueAnswer<'failures'> = await ask(
-        this.#service,
-        { op: 'failures', tenant, limit: PAGE_JOBS, after },
-        { signal },
-      )
-      for (const part of page.groups) groups.add(part)
-      after = page.after
-    } while (after !== null)
+    const count = async (groups: FailureGroups): Promise<FailureGroups> => {
+      let after: number | null = null
+      do {
+        const request = { op: 'failures', tenant, limit: PAGE_JOBS, after } as const
+        const page: QueueAnswer<'failures'> = await ask(this.#service, request, { signal })
+        for (const part of page.groups) groups.add(part)
+        after = page.after
+      } while (after !== null)
+      return groups
+    }
+    const first = await count(new FailureGroups())
+    const { frequent } = first.omitted
+    const groups = frequent.size === 0 ? first : await count(new FailureGroups(frequent))
     return { ...groups.finish(), seen, nowMs }
   }
 

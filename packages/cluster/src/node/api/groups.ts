@@ -1,6 +1,7 @@
 // Answers consumers' heartbeats and `GET` requests. Runs the group coordinator while this node leads the cursor partition.
 
-import { BufferKeeper, type BufferKey, bufferStats } from '@walrus-log/actors/internal/log/buffer/keeper.js'
+import { BufferKeeper, type BufferKey } from '@walrus-log/actors/internal/log/buffer/keeper.js'
+import { bufferStats } from '@walrus-log/actors/internal/log/buffer/protocol.js'
 import type { Attendance, DistantMember } from '@walrus-log/actors/internal/log/forward/protocol/destination.js'
 import type { TopicBufferStats } from '@walrus-log/actors/internal/log/stats/stats.js'
 import { TransactionCoordinator } from '@walrus-log/actors/internal/log/transaction/coordinator.js'

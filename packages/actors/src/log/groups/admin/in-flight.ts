@@ -7,6 +7,7 @@ import {
   IN_FLIGHT_LIMIT_MAX,
   type InFlightAttempt,
   oldestFirst,
+  PROBED_OFFSET,
   type Question,
   unlessAborted,
   WalrusError,
@@ -108,9 +109,6 @@ async function storedRetries(
   return found
 }
 
-/** A question about this offset changes nothing, also in a consumer of an earlier release, but is refused like any other. */
-const NO_OFFSET = Number.MAX_SAFE_INTEGER
-
 /** See `Topic.retryNow`, `Topic.failNow` and `Topic.planFailNow`. */
 export async function repair(
   topic: AdministeredTopic,
@@ -124,7 +122,7 @@ export async function repair(
   topic.client.requireWritable(`${kind}Now()`)
   const known = await unlessAborted(signal, readChangeable(topic, group))
   choosePartitions(topic.place, place.partition)
-  const question = { kind, ...place, ...(isDryRun && { offset: NO_OFFSET }) }
+  const question = { kind, ...place, ...(isDryRun && { offset: PROBED_OFFSET }) }
   const { repair, silent } = await unlessAborted(signal, ask(topic, known, question))
   const name = `offset ${place.offset} of partition ${place.partition} of ${known.topic}`
   if (silent.length > 0) {

@@ -3,6 +3,7 @@
 import { type Codec, checkOptions, invalidOption, isUint8Array, TIMER_MS_MAX } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import { abortSignal } from '../../common/call-options.js'
+import { groupOf, selects } from '../../common/error-patterns.js'
 import type { LogRecord } from '../../read/batch.js'
 import { CODECS, isBytes } from '../../values/codec.js'
 import type { DeadLetter } from '../dead-letters.js'
@@ -94,7 +95,7 @@ export interface PendingLetter<Value = unknown> {
 
 /** Dead letters that failed in the same group with the same error pattern. */
 export interface DeadLetterError {
-  /** The error's first line, with `*` in place of numbers, ids and e-mail addresses. */
+  /** The error's first line, with `*` in place of numbers, ids and e-mail addresses. A status stays, and so does the server, unless there are many. */
   pattern: string
   /** The full error of the newest letter. */
   example: string
@@ -189,21 +190,8 @@ export const checkRedriveOptions = (options: RedriveOptions): RedriveOptions => 
 export const checkDeadLetterOptions = (options: DeadLetterOptions): DeadLetterOptions =>
   checkOptions(deadLetterOptions(), options)
 
-const PATTERN_LENGTH_MAX = 200
-/** Status codes are not masked, because they distinguish errors. */
-const STATUS = /\b((?:HTTP|status(?: code)?|code)\W{1,2}\d{3})\b/i
-const WORD = /[\w.+@-]*\w/g
-
 /** See `DeadLetterError.pattern`. */
-export function errorPattern(error: string): string {
-  const [line] = error.slice(0, PATTERN_LENGTH_MAX).split('\n', 1)
-  const masked = (text: string): string => text.replace(WORD, (word) => (/[\d@]/.test(word) ? '*' : word))
-  return line
-    .toWellFormed()
-    .split(STATUS)
-    .map((part, index) => (index % 2 === 0 ? masked(part) : part))
-    .join('')
-}
+export const errorPattern = (error: string): string => groupOf(error).replaceAll('…', '*')
 
 /** Returns a predicate for the filter's conditions other than partition and offsets. */
 export function letterMatcher(filter: DeadLetterFilter & Pick<LetterRunOptions, 'isChosen'>): LetterTest {
@@ -214,6 +202,6 @@ export function letterMatcher(filter: DeadLetterFilter & Pick<LetterRunOptions, 
     (topic === undefined || letter.topic === topic) &&
     (group === undefined || letter.group === group) &&
     (key === undefined || (record.key !== null && key.equals(record.key))) &&
-    (pattern === undefined || errorPattern(String(letter.error)) === pattern) &&
-    (error === undefined || String(letter.error).includes(error) || errorPattern(String(letter.error)) === error)
+    (pattern === undefined || selects(pattern, errorPattern(String(letter.error)))) &&
+    (error === undefined || String(letter.error).includes(error) || selects(error, errorPattern(String(letter.error))))
 }

@@ -118,12 +118,13 @@ export class Origins {
 
   /**
    * Appends a letter with another value, and commits the cursor that marks it as redriven, in one transaction. With two steps, a crash
-   * would leave the letter pending, and the next redrive would deliver its old value beside the new one.
+   * would leave the letter pending, and the next redrive would deliver its old value beside the new one. Without a cursor, it only checks.
    */
   async putBackEdited(
     record: LogRecord<unknown>,
     value: Uint8Array | null,
-    cursor: Omit<CursorEntry, 'version'> | 'dry run',
+    { waitMs, signal }: RedriveOptions,
+    cursor?: Omit<CursorEntry, 'version'>,
   ): Promise<void> {
     const { OutputTopic, PendingRecords } = await loadLater(() => import('../../transaction/pending-records.js'))
     const { rethrowCommitError, releaseSender, acquireSender } = await loadLater(
@@ -144,7 +145,9 @@ export class Origins {
     const records = new PendingRecords(this.#client)
     records.add(place, partition, key, headers, value)
     await this.#requireNativeGroup(letter)
-    if (cursor === 'dry run') return
+    // A transaction never exceeds a buffer's limit, and waits only briefly.
+    if (cursor === undefined || waitMs !== undefined) await this.untilRoom([record], { waitMs: waitMs ?? 0, signal })
+    if (cursor === undefined) return
     const { group, topic, createdMs } = cursor
     const dateMs = Date.now()
     const sender = acquireSender(this.#client)

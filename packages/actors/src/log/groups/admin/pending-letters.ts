@@ -3,6 +3,7 @@
 
 import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError } from '@walrus-log/core'
 import { currentPartitions } from '../../client/added-partitions.js'
+import { FrequentPatterns, ServerPatterns } from '../../common/error-patterns.js'
 import { readFirstOffset } from '../../common/shared-partition.js'
 import type { LogRecord } from '../../read/batch.js'
 import { choosePartitions, highWatermark, readTopic } from '../../read/reader.js'
@@ -145,7 +146,7 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
   const spans = nexts.map((next, partition) => pendingSpans(topic, partition, cursors.get(partition), next))
   const list = { count: 0, pending: offsetCount(spans.flat()), isComplete: true }
   const letters: DeadLetterList['letters'] = []
-  const counts = new LetterCounts()
+  let counts = new LetterCounts()
   const matches = letterMatcher(options)
   let [examined, bytes] = [0, 0]
   const examine = (record: LogRecord<unknown>): void => {
@@ -167,6 +168,11 @@ export async function listLetters(topic: AdministeredTopic, options: DeadLetterO
     // Some offsets have no record, such as those of compacted records, and the one that opening a `producerId` uses in a cluster.
     if (list.isComplete) list.pending -= offsetCount(within) - (examined - before)
   }
+  const { frequent } = counts.omitted
+  if (frequent.size > 0 && list.isComplete) {
+    counts = new LetterCounts(frequent)
+    for await (const [{ timestamp }, cause] of matchingLetters(topic, plan, options)) counts.add(cause, timestamp)
+  }
   return { ...list, errors: counts.errors, groups: counts.groups, letters, ends: nexts }
 }
 
@@ -179,29 +185,60 @@ const mostFrequentFirst = (one: { count: number }, other: { count: number }): nu
 
 /** Counts letters by group and by error. A pattern is counted from its first letter on or not at all, so every count is exact. */
 class LetterCounts {
-  readonly #groups = new Map<string, GroupCount & { patterns: number }>()
-  readonly #errors = new Map<string, DeadLetterError>()
+  /** The errors for which there was no room. */
+  readonly omitted = new FrequentPatterns()
+  readonly #admitted: ReadonlySet<string>
+  readonly #groups = new Map<string, GroupCount & { errors: Map<string, DeadLetterError>; servers: ServerPatterns }>()
+  #patterns = 0
+
+  /** `admitted` are the errors that an earlier count has omitted, although they are frequent. */
+  constructor(admitted: ReadonlySet<string> = new Set()) {
+    this.#admitted = admitted
+  }
 
   add({ topic, group, error }: DeadLetter, timeMs: number): void {
     const groupKey = JSON.stringify([topic, group])
-    const own = this.#groups.get(groupKey) ?? { topic, group, count: 0, patterns: 0 }
-    this.#groups.set(groupKey, own)
+    const own = this.#groups.getOrInsertComputed(groupKey, () => ({
+      topic,
+      group,
+      count: 0,
+      errors: new Map(),
+      servers: new ServerPatterns(),
+    }))
+    const { errors, servers } = own
     own.count++
     const example = String(error)
-    const pattern = errorPattern(example)
-    const key = `${groupKey}${pattern}`
-    const known = this.#errors.get(key)
-    if (known !== undefined)
-      Object.assign(known, { example, count: known.count + 1, lastAt: Math.max(known.lastAt, timeMs) })
-    else if (own.patterns++ < ERRORS_MAX && this.#errors.size < PATTERNS_MAX)
-      this.#errors.set(key, { pattern, example, topic, group, count: 1, firstAt: timeMs, lastAt: timeMs })
+    const pattern = servers.listed(errorPattern(example))
+    const isKnown = errors.has(pattern)
+    const hasRoom = errors.size < ERRORS_MAX && this.#patterns < PATTERNS_MAX
+    if (!isKnown && !hasRoom && !this.#admitted.has(groupKey + pattern)) return this.omitted.add(groupKey + pattern, 1)
+    addError(errors, { pattern, example, topic, group, count: 1, firstAt: timeMs, lastAt: timeMs })
+    if (isKnown) return
+    this.#patterns++
+    for (const each of servers.add(pattern)) {
+      addError(errors, { ...errors.get(each)!, pattern: servers.listed(each) })
+      errors.delete(each)
+    }
   }
 
   get errors(): DeadLetterError[] {
-    return [...this.#errors.values()].sort(mostFrequentFirst).slice(0, ERRORS_MAX)
+    return [...this.#groups.values().flatMap(({ errors }) => errors.values())]
+      .sort((one, other) => mostFrequentFirst(one, other) || one.firstAt - other.firstAt)
+      .slice(0, ERRORS_MAX)
   }
 
   get groups(): GroupCount[] {
-    return Array.from(this.#groups.values(), ({ patterns: _patterns, ...group }) => group).sort(mostFrequentFirst)
+    return Array.from(this.#groups.values(), ({ topic, group, count }) => ({ topic, group, count })).sort(
+      mostFrequentFirst,
+    )
   }
+}
+
+function addError(errors: Map<string, DeadLetterError>, part: DeadLetterError): void {
+  const known = errors.get(part.pattern)
+  if (known === undefined) return void errors.set(part.pattern, part)
+  if (part.lastAt >= known.lastAt) known.example = part.example
+  known.count += part.count
+  known.firstAt = Math.min(known.firstAt, part.firstAt)
+  known.lastAt = Math.max(known.lastAt, part.lastAt)
 }

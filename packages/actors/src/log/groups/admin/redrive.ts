@@ -153,7 +153,7 @@ export class LetterRun {
       const pending = [...kept, ...spansWithin(spans, position, next)]
       for (;;) {
         this.#options.signal?.throwIfAborted()
-        if (hasTooManyGaps(cursorOfSpans(pending, next))) throw this.#tooManyGaps()
+        if ((cursorOfSpans(pending, next).marks?.open.length ?? 0) > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
         const refused = await store(chosen, pending, next)
         this.done += chosen.length - refused.length
         if (refused.length === 0) break
@@ -204,9 +204,12 @@ export class LetterRun {
   /** The `Commit` of a dry run. */
   readonly #check: Commit = async (letters) => {
     const { edited } = this.#options
-    if (edited !== undefined && letters.length > 0) await this.#origins!.putBackEdited(letters[0], edited, 'dry run')
-    else await this.#origins?.check(letters)
-    await this.#origins?.requireRoom(letters, this.#options)
+    if (edited !== undefined && letters.length > 0)
+      await this.#origins!.putBackEdited(letters[0], edited, this.#options)
+    else {
+      await this.#origins?.check(letters)
+      await this.#origins?.requireRoom(letters, this.#options)
+    }
     return []
   }
 
@@ -233,20 +236,20 @@ export class LetterRun {
     await requireGrant()
     const { edited } = this.#options
     if (edited !== undefined && letters.length > 0) {
-      await this.#origins!.putBackEdited(letters[0], edited, { ...key, ...cursorOfSpans(pending, next) })
+      await this.#origins!.putBackEdited(letters[0], edited, this.#options, { ...key, ...cursorOfSpans(pending, next) })
       return []
     }
     const refused = (await this.#origins?.putBack(letters)) ?? []
-    // Commit before the wait for room, or an abort would leave letters pending that the buffer has taken.
+    // Commit before the wait for room, or an abort would leave letters pending that the buffer has taken. The limit on spans leaves room for these.
     const cursor = cursorOfSpans(withOffsets(pending, refused), next)
-    if (!hasTooManyGaps(cursor)) await (await access.groups.writer()).forTopic(place).write([{ ...key, ...cursor }])
+    await (await access.groups.writer()).forTopic(place).write([{ ...key, ...cursor }])
     await requireGrant()
     return refused
   }
 
   #rethrowWithCount(error: unknown): never {
     if (this.done > 0 && isWalrusError(error) && error.code === 'TOPIC_FULL')
-      error.message += `; the dead letters after the first ${this.done} are still pending`
+      error.message += `; the redrive has stopped after ${this.done} dead letters, and the others are still pending`
     throw error
   }
 
@@ -260,8 +263,6 @@ export class LetterRun {
     return new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 }
-
-const hasTooManyGaps = ({ marks }: Cursor): boolean => marks !== undefined && marks.open.length > 2 * OPEN_SPANS_MAX
 
 /** The records must lie outside the spans. */
 const withOffsets = (spans: number[], records: readonly LogRecord<unknown>[]): number[] =>

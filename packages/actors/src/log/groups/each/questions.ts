@@ -1,6 +1,7 @@
 // Answers an operator's `inFlight`, `retryNow` and `failNow` for one `EachRun`.
 
 import type { Delivery, MemberAnswer, Question, Repair } from '@walrus-log/core'
+import { PROBED_OFFSET } from '@walrus-log/core'
 import type { LogRecord } from '../../read/batch.js'
 import { HandlerCall } from './call-signals.js'
 import { findLoaded, givenUpError, listInFlight } from './in-flight.js'
@@ -19,7 +20,7 @@ export async function answerQuestion(run: QuestionedRun, question: Question): Pr
   const { deliveries, phase } = run
   if (phase.isStopped) return 'nothing'
   if (question.kind === 'list') return listInFlight(deliveries, question.limit)
-  if (question.kind === 'fail' && !run.outcomes.hasDeadLetters) return 'unable'
+  if (question.offset === PROBED_OFFSET) return run.outcomes.hasDeadLetters ? 'nothing' : 'unable'
   const delivery = findLoaded(deliveries, question.partition, question.offset)
   if (delivery === undefined) return 'nothing'
   if (question.kind === 'fail') return failNow(run, delivery)
@@ -31,6 +32,7 @@ export async function answerQuestion(run: QuestionedRun, question: Question): Pr
 async function failNow(run: QuestionedRun, delivery: Delivery<LogRecord>): Promise<Repair> {
   const { parts, deliveries, phase, outcomes } = run
   const { note, of: open } = delivery
+  if (!outcomes.hasDeadLetters) return 'unable'
   const error = givenUpError(HandlerCall.lastNoteOf(delivery)?.error)
   let isDeadLettered: boolean
   if (note instanceof HandlerCall) isDeadLettered = await run.giveUp(note as HandlerCall<LogRecord>, error)

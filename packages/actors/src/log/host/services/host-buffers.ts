@@ -2,8 +2,8 @@
 
 import { type Cursors, type GroupCursors, type KeptBytes, type PartitionKey, systemErrorCode } from '@walrus-log/core'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import { BufferKeeper, bufferStats, slowestOf } from '../../buffer/keeper.js'
-import type { BufferStats } from '../../buffer/protocol.js'
+import { BufferKeeper, slowestOf } from '../../buffer/keeper.js'
+import type { BufferFill } from '../../buffer/protocol.js'
 import { BufferWatch } from '../../buffer/watch.js'
 import type { PartitionPlace, TopicPlace } from '../../client/place.js'
 import { deletedTopicError } from '../../common/errors.js'
@@ -22,7 +22,7 @@ export async function measureBuffer(
   pool: ReaderPool,
   { config, partitions }: TopicPlace,
   groups: readonly GroupCursors[],
-): Promise<BufferStats> {
+): Promise<BufferFill> {
   const fills = partitions.map(async ({ partition, slot, directory }) => {
     const shared = new SharedPartition(memory, slot)
     const slowest = slowestOf(groups, partition)
@@ -30,7 +30,7 @@ export async function measureBuffer(
     const { bytes } = await pool.store.keptBytes(directory, first, shared.durable, undefined)
     return { bytes, slowestGroup: slowest?.group ?? null }
   })
-  return bufferStats({ bufferBytes: config.bufferBytes!, partitions: await Promise.all(fills) })
+  return { bufferBytes: config.bufferBytes!, partitions: await Promise.all(fills) }
 }
 
 export function hostBuffers(host: HostServices, log: Cursors): HostBuffers {

@@ -171,7 +171,7 @@ export const OUTCOME_OF_KIND = {
  * A `culprit` has blocked its thread beyond its time limit. With `crash`, its worker closes after an uncaught error.
  */
 export type Blame = 'culprit' | 'crash'
-/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`. `letterTopic` has a failed job's dead letter. `ranMs` is the handler's own time, which 0.9.0 does not send. */
+/** `sequence` is that of the take that was granted the job. Only a `release` has `blame`, and a service of 0.9.0 takes null for one. `letterTopic` has a failed job's dead letter. `ranMs` is the handler's own time, which 0.9.0 does not send. */
 export type Outcome = [
   job: number,
   sequence: number,
@@ -179,8 +179,8 @@ export type Outcome = [
   delayMs: number,
   note: JobNote,
   mark?: number,
-  blame?: Blame | null,
-  letterTopic?: string | null,
+  blame?: Blame | undefined,
+  letterTopic?: string | undefined,
   ranMs?: number,
 ]
 
@@ -208,6 +208,8 @@ export interface TakeRequest {
   letterTopic?: string | undefined
   /** The last error, while every call of its `workBatch` fails. No job stores it, because none loses an attempt. */
   outage?: string | undefined
+  /** What is full, while its jobs wait for room. */
+  shortage?: string | undefined
 }
 
 export interface ReportRequest {
@@ -345,6 +347,7 @@ export interface SentStatus extends SentCounts {
     blockedMs?: number
     /** See `TakeRequest`. */
     outage?: string
+    shortage?: string
   }[]
   attempts?: AttemptTotals | undefined
   /** Only if `recentMs` was given, and not from a read-only log. */

@@ -1,28 +1,16 @@
-// Which errors of jobs are alike, and which a filter selects. Pure.
+// Groups the errors of jobs, and says which a filter selects. Pure.
 
+import {
+  FrequentPatterns,
+  groupOf,
+  headlineOf,
+  PARTICULAR,
+  ServerPatterns,
+  selects,
+} from '../../common/error-patterns.js'
 import { type FailureFilter, type FailureGroup, type JobNote, VARIANTS_MAX } from '../protocol/messages.js'
 import { hashOfId } from './job-table.js'
 import { NOTE_ERROR } from './queue-format.js'
-
-const GROUP_LENGTH_MAX = 200
-/** Precedes a status of HTTP or SMTP. */
-const STATUS =
-  /(?:^\w*Error|\b(?:HTTP|SMTP|status|code|answered|replied|responded|returned|with)):? (?=[45]\d\d(?![\w@-]|\.\d))/
-/** What else tells a cause, although it has a digit: the error's name, a status in brackets or in JSON, and an exit code. */
-const TELLING =
-  /^[A-Z]\w*(?:Error|Exception):|(?<=\()[45]\d\d\)|(?<=(?:status|code)"):[45]\d\d\b|(?<=\bexit(?:ed with)? (?:code|status) )\d{1,3}\b(?!\S*\d)/
-/** So does the server that has failed: after a network error's code, as a host and port, or at the start of a URL. */
-const SERVER =
-  /(?<=\bE(?:CONN[A-Z]+|TIMEDOUT|[A-Z]+UNREACH|NOTFOUND|AI_AGAIN) )(?!\S*@)|(?<=\b(?:to|address:) )[\w.-]+:\d{2,5}(?![\w:])|https?:\/\/[\w.:-]+(?![^\s/"'),;])/
-/** A word begins here, and so does the path of a URL. */
-const START = /(?<![^\s"'(=])|(?<=:\/\/[\w.:-]+)(?=\/)/
-/** A word with a digit or an `@` is likely an id or an address, unless it is a status. */
-const PARTICULAR = new RegExp(
-  `(?:${START.source})(?<!${STATUS.source})(?!${TELLING.source}|${SERVER.source})[^\\s"'()=]*[\\d@][^\\s"'(),;]*`,
-  'gi',
-)
-/** A first line such as `Error: ` or `ZodError: [`, after which the message begins. */
-const BARE_NAME = /^[\w$]*:?\W*$/
 
 /** What `PARTICULAR` would take if the word had a digit. */
 const WORD = /[^\s"'(),;]*/y
@@ -44,19 +32,6 @@ const GROUPS_MAX = 1000
 
 export const errorOf = (note: JobNote): string => (Array.isArray(note) ? note[NOTE_ERROR] : 'the error is damaged')
 
-function headlineOf(error: string): string {
-  const start = error.slice(0, GROUP_LENGTH_MAX)
-  const [line] = start.split('\n', 1)
-  return line.length < start.length && BARE_NAME.test(line) ? start.replace(/\s+/g, ' ') : line
-}
-
-/** What errors of the same kind have in common. */
-export const groupOf = (error: string): string =>
-  headlineOf(error)
-    .replace(PARTICULAR, '…')
-    .replace(/…(?: …)+/g, '…')
-    .toWellFormed()
-
 /** 48 bits of a hash, because a list of the patterns themselves would not fit into a request. */
 function variantOf(group: string): number {
   const [first, second] = hashOfId(group)
@@ -70,7 +45,7 @@ export function selectorOf({ error, group, variants }: FailureFilter): (note: Jo
     if (error != null && !(Array.isArray(note) && note[NOTE_ERROR].includes(error))) return false
     if (group == null) return true
     const own = groupOf(errorOf(note))
-    return own === group || others?.has(variantOf(own)) === true
+    return selects(group, own) || others?.has(variantOf(own)) === true
   }
 }
 
@@ -130,22 +105,46 @@ export class FailureGroups {
   /** Chosen when they are first needed. */
   #templates: Template[] | undefined
   #others = 0
+  readonly #servers = new ServerPatterns()
+  readonly #admitted: ReadonlySet<string>
+  /** The groups for which there was no room. */
+  readonly omitted = new FrequentPatterns()
 
-  add(part: FailureGroup): void {
+  /** `admitted` are the groups that an earlier count has omitted, although they are frequent. */
+  constructor(admitted: ReadonlySet<string> = new Set()) {
+    this.#admitted = admitted
+  }
+
+  add(given: FailureGroup): void {
+    const part = { ...given, group: this.#servers.listed(given.group) }
     if (maybeMerge(this.#groups, part)) return
+    if (this.#groups.size >= COLLECTED_MAX && !this.#admitted.has(part.group)) {
+      // Its other pages are unknown, so it joins however frequent it is.
+      if (this.#maybeJoin(part, () => true)) return
+      this.#others += part.count
+      return this.omitted.add(part.group, part.count)
+    }
     // A slice would keep the whole error alive.
-    const error = Buffer.from(part.error.slice(0, EXAMPLE_LENGTH_MAX)).toString()
-    if (this.#groups.size < COLLECTED_MAX) this.#groups.set(part.group, { ...part, error })
-    // Its other pages are unknown, so it joins however frequent it is.
-    else if (!this.#maybeJoin(part, () => true)) this.#others += part.count
+    this.#groups.set(part.group, { ...part, error: Buffer.from(part.error.slice(0, EXAMPLE_LENGTH_MAX)).toString() })
+    for (const pattern of this.#servers.add(part.group)) {
+      const own = { ...this.#groups.get(pattern)!, group: this.#servers.listed(pattern) }
+      this.#groups.delete(pattern)
+      if (!maybeMerge(this.#groups, own)) this.#groups.set(own.group, own)
+    }
   }
 
   #maybeJoin(part: FailureGroup, isRareIn: (group: FailureGroup) => boolean): boolean {
     this.#templates ??= largestFirst(this.#groups.values())
-      .filter(({ group, count }) => count >= TAKING_JOBS_MIN && group.includes('…'))
+      .filter(({ group, count, error }) => count >= TAKING_JOBS_MIN && group.includes('…') && groupOf(error) === group)
       .slice(0, TAKING_GROUPS_MAX)
       .map(templateOf)
-    if (this.#templates.length === 0 || this.#templates.some(({ group }) => group === part)) return false
+    // A variant stands for one pattern, and not for those of all servers.
+    if (
+      this.#templates.length === 0 ||
+      groupOf(part.error) !== part.group ||
+      this.#templates.some(({ group }) => group === part)
+    )
+      return false
     const [line, variant] = [headlineOf(part.error).replace(PARTICULAR, '…'), variantOf(part.group)]
     let group = this.#joined.get(variant)
     if (group === undefined && this.#joined.size < VARIANTS_MAX) {

@@ -1,7 +1,8 @@
 // Groups and selects failed jobs, a page at a time, so that the queue does not stall.
 
+import { groupOf } from '../../common/error-patterns.js'
 import type { FailureGroup, QueueAnswer, QueueOperation } from '../protocol/messages.js'
-import { errorOf, groupOf, maybeMerge, selectorOf } from './error-groups.js'
+import { errorOf, maybeMerge, selectorOf } from './error-groups.js'
 import type { JobLookup } from './job-lookup.js'
 import { type JobTable, NOTE_AT, NOTE_BYTES, NUMBER, RECORD_AT, TIME_MS } from './job-table.js'
 import { JOB_ID } from './queue-format.js'
