@@ -82,6 +82,23 @@ describe('A partition leader', () => {
     expect(late.partition!.log.synced).toBe(6)
   })
 
+  it('takes a restarted replica for behind until it has replied, because it may have lost its files', () => {
+    const story = replicasOn(3)
+    const [leader, , late] = story.nodes
+    story.fill(3)
+    story.until(
+      'all replicas have caught up',
+      () => leader.partition!.behind.length === 0 && late.partition!.log.synced === 3,
+    )
+    story.pass(1000)
+    story.stop(late, false)
+    story.start(late)
+    const { nodes } = leader.partition!
+    leader.partition!.setNodes(new Map([...nodes, [3, { ...nodes.get(3)!, generation: late.generation }]]))
+    expect(leader.partition!.behind).toEqual([3])
+    story.until('node 3 has caught up', () => leader.partition!.behind.length === 0)
+  })
+
   it('tracks a batch once, however often it is resent', () => {
     const story = replicasOn(3)
     const [leader, ...others] = story.nodes
