@@ -177,6 +177,14 @@ function* ofTopic({ name: topic, letters, reminders, backlog, queue, error }: To
 /** What a full index means. */
 export const FULL = 'Further jobs wait in the log, where they are not counted or found. Add workers, or clear jobs.'
 
+/** Why a queue's workers postpone their jobs. */
+export const holdupsOf = ({
+  workers,
+}: NonNullable<TopicSummary['queue']>): Record<'outage' | 'shortage', string | undefined> => ({
+  outage: workers?.find((worker) => worker.outage !== undefined)?.outage,
+  shortage: workers?.find((worker) => worker.shortage !== undefined)?.shortage,
+})
+
 function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concern> {
   const {
     queue: topic,
@@ -192,9 +200,8 @@ function* ofQueue(summary: NonNullable<TopicSummary['queue']>): Generator<Concer
   const waiting = `${counted(counts.waiting, 'job')} ${counts.waiting === 1 ? 'is' : 'are'} waiting`
   const detail = `${waiting}${counts.waiting > 0 ? `, for up to ${duration(waitingSeconds)}` : ''}.`
   if (summary.isFull) yield { ...common, tone: 'bad', title: `The index of ${topic} is full`, detail: FULL }
-  const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
+  const { outage, shortage } = holdupsOf(summary)
   const unfinished = counts.waiting + counts.delayed + counts.running
-  const shortage = workers?.find((worker) => worker.shortage !== undefined)?.shortage
   if (isPaused) yield { ...common, icon: 'pause', title: `${topic} is paused`, detail }
   else if (shortage !== undefined)
     yield { ...common, icon: 'pause', title: `${topic} waits for room`, detail: shortage }

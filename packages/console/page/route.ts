@@ -45,7 +45,7 @@ export function submitTo(view: string, fixed: Params = {}): (event: SubmitEvent)
   }
 }
 
-/** A pasted id often ends in a space. */
+/** A pasted id often has a space at one end. */
 export function trimField({ currentTarget: field }: { currentTarget: HTMLInputElement }): void {
   field.value = field.value.trim()
 }

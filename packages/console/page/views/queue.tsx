@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import { FULL, ownerName } from '../attention.js'
+import { FULL, holdupsOf, ownerName } from '../attention.js'
 import { useCall } from '../calls.js'
 import { count, duration, shortId } from '../format.js'
 import { Await, Badge, Card, Failure, Field, Figures, Heading, Table, Text, Time } from '../parts.js'
@@ -17,7 +17,6 @@ import { Tabs } from './topic.js'
 const processOf = ({ host, pid }: { host: string | null; pid: number | null }): string =>
   host === null || pid === null ? 'an unknown process' : ownerName({ member: { host, pid } })
 
-/** A pasted id often has a space at one end. */
 function WorkerState({
   blockedSeconds,
   outage,
@@ -63,9 +62,8 @@ function Workers({ queue, workers, oldestRunning: oldest }: Queue): JSX.Element 
   )
 }
 
-function Outage({ workers }: Queue): JSX.Element | null {
-  const outage = workers?.find((worker) => worker.outage !== undefined)?.outage
-  const shortage = workers?.find((worker) => worker.shortage !== undefined)?.shortage
+function Outage(queue: Queue): JSX.Element | null {
+  const { outage, shortage } = holdupsOf(queue)
   if (shortage !== undefined)
     return <Failure error={{ message: `Jobs wait for room, which costs no attempt: ${shortage}` }} />
   if (outage === undefined) return null

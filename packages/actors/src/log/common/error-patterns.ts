@@ -42,7 +42,7 @@ export const groupOf = (error: string): string =>
     .toWellFormed()
 
 /** The pattern for all servers. */
-export const withAnyServer = (pattern: string): string => pattern.replace(NAMED_SERVER, '<server>')
+const withAnyServer = (pattern: string): string => pattern.replace(NAMED_SERVER, '<server>')
 
 /** Whether a listed pattern selects an error's own. */
 export const selects = (listed: string, own: string): boolean => own === listed || withAnyServer(own) === listed

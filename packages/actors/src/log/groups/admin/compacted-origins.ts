@@ -156,7 +156,8 @@ export class CompactedOrigins {
   }
 }
 
-const nameOf = ({ topic, partition }: DeadLetter): string => `${topic}/${partition}`
+/** The partition that a letter has come from. */
+export const nameOf = ({ topic, partition }: DeadLetter): string => `${topic}/${partition}`
 
 function copyOf({ key, bytes, headers }: Copy, origin: Origin): Copy {
   const { [DEAD_LETTER_HEADER]: _letter, ...own } = headers ?? {}

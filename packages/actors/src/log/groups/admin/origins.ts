@@ -20,7 +20,7 @@ import { type LogRecord, REDRIVEN_HEADER } from '../../read/batch.js'
 import { CopiedHeaders, encodeHeaders } from '../../values/codec.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from '../dead-letters.js'
 import type { AdministeredTopic } from './administered-topic.js'
-import { CompactedOrigins } from './compacted-origins.js'
+import { CompactedOrigins, nameOf } from './compacted-origins.js'
 import type { RedriveOptions } from './letter-options.js'
 
 /** How often a full buffer is checked. */
@@ -85,7 +85,7 @@ export class Origins {
     records: readonly LogRecord<unknown>[],
     { waitMs = Number.POSITIVE_INFINITY, signal }: RedriveOptions,
   ): Promise<void> {
-    const byPartition = new Map(records.map(causeOf).map((letter) => [`${letter.topic}/${letter.partition}`, letter]))
+    const byPartition = new Map(records.map(causeOf).map((letter) => [nameOf(letter), letter]))
     for (let [checks, waitedMs] = [0, 0]; ; checks++) {
       let refusal: Error | undefined
       for (const letter of byPartition.values()) {
@@ -102,7 +102,7 @@ export class Origins {
   /** Rejects if a buffer stays too full for one of these letters. */
   async requireRoom(records: readonly LogRecord<unknown>[], options: RedriveOptions): Promise<void> {
     if (options.waitMs === undefined || this.#mayOverdraw) return
-    const byPartition = Map.groupBy(records, (record) => `${causeOf(record).topic}/${causeOf(record).partition}`)
+    const byPartition = Map.groupBy(records, (record) => nameOf(causeOf(record)))
     for (const [record] of byPartition.values()) await this.untilRoom([record], options)
   }
 

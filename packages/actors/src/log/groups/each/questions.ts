@@ -1,7 +1,6 @@
 // Answers an operator's `inFlight`, `retryNow` and `failNow` for one `EachRun`.
 
-import type { Delivery, MemberAnswer, Question, Repair } from '@walrus-log/core'
-import { PROBED_OFFSET } from '@walrus-log/core'
+import { type Delivery, type MemberAnswer, PROBED_OFFSET, type Question, type Repair } from '@walrus-log/core'
 import type { LogRecord } from '../../read/batch.js'
 import { HandlerCall } from './call-signals.js'
 import { findLoaded, givenUpError, listInFlight } from './in-flight.js'
