@@ -312,6 +312,25 @@ describe.skipIf(!hasChromium)('the page', () => {
     expect((await topic.describeGroup('charge')).lag).toBe(0)
   })
 
+  test('resumes a group whose records cannot be counted, and resets one whose second count stops early', async () => {
+    const { walrus, url } = await openConsole()
+    await handleOutOfOrder(walrus)
+    await (await walrus.topic('orders')).pauseGroup('charge')
+    const page = await browse(`${url}#/group?topic=orders&group=charge`)
+    onTestFinished(() => page.unrouteAll())
+    await page.route(/call=planReset/, (route) => route.abort(), { times: 1 })
+    await act(page, 'Resume', 'up to 1 record waiting', 'The group is resumed.')
+    await page.getByLabel('Move the cursors to').fill('30')
+    await button(page.locator('main'), 'Reset').click()
+    await shows(page.getByRole('dialog'), '30 records again')
+    await page.route(/call=planReset/, async (route) => {
+      const response = await route.fetch()
+      await route.fulfill({ response, body: (await response.text()).replace('"isExact":true', '"isExact":false') })
+    })
+    await button(page.getByRole('dialog'), 'Reset').click()
+    await expect.poll(() => page.evaluate('window.done')).toBe('The cursors are moved.')
+  })
+
   test('follows a chain of full buffers through a handler that appends by itself', { tags: 'deep' }, async () => {
     const { walrus, url } = await openConsole()
     const [raw, rows] = await Promise.all(

@@ -41,20 +41,26 @@ const planPause = (name: Name): Plan => ({
   },
 })
 
-/** The lag also counts the offsets that hold no record for this group. */
-async function waitingIn(name: Name): Promise<string> {
-  const { skipped, isExact } = (await call('planReset', { ...name, to: 'end' })).effect!
+/** The lag also counts the offsets that hold no record for this group. It serves as a bound if the records cannot be read, which must not prevent the action. */
+async function waitingIn(name: Name, lag: number): Promise<string> {
+  const counting = call('planReset', { ...name, to: 'end' }).then(({ effect }) => effect!)
+  const { skipped, isExact } = await counting.catch(() => ({ skipped: lag, isExact: false }))
   return `${isExact ? '' : 'up to '}${counted(skipped, 'record')}`
 }
 
-const planResume = async (name: Name): Promise<Plan> => ({
-  effect: `Its consumers continue at the cursors, with ${await waitingIn(name)} waiting.`,
+const planResume = async (name: Name, lag: number): Promise<Plan> => ({
+  effect: `Its consumers continue at the cursors, with ${await waitingIn(name, lag)} waiting.`,
   run: () => call('resumeGroup', name).then(() => 'The group is resumed.'),
 })
 
-/** What a reset's preview rests on. A count that has stopped early may differ each time. */
-const basisOf = ({ partitions, effect }: OutputOf<'planReset'>): string =>
-  JSON.stringify([partitions.map(({ from }) => from), effect!.isExact && effect])
+/** Whether the group has handled records between two previews. A count that has stopped early says nothing about that. */
+function hasMoved(before: OutputOf<'planReset'>, now: OutputOf<'planReset'>): boolean {
+  const areExact = before.effect!.isExact && now.effect!.isExact
+  const [one, other] = [before, now].map(({ partitions, effect }) =>
+    JSON.stringify([partitions.map(({ from }) => from), areExact && effect]),
+  )
+  return one !== other
+}
 
 async function planReset(name: Name, given: string, isPaused: boolean): Promise<Plan> {
   const planned = await call('planReset', { ...name, to: position(given) })
@@ -64,7 +70,7 @@ async function planReset(name: Name, given: string, isPaused: boolean): Promise<
   // Reset to the previewed offsets, because `end` or a time could resolve differently a moment later.
   const to = Object.fromEntries(partitions.map(({ partition, to }) => [partition, to]))
   const run = async (): Promise<string> => {
-    if (basisOf(await call('planReset', { ...name, to })) !== basisOf(planned))
+    if (hasMoved(planned, await call('planReset', { ...name, to })))
       throw new Error(
         'The group has handled records since this preview, so nothing was changed. Cancel, and preview the reset again.',
       )
@@ -104,10 +110,10 @@ async function planReset(name: Name, given: string, isPaused: boolean): Promise<
 }
 
 async function planDeletion(name: Name): Promise<Plan> {
-  const { members } = await call('planGroupDeletion', name)
+  const { lag, members } = await call('planGroupDeletion', name)
   if (members.length > 0) return { effect: `It has ${counted(members.length, 'member')}. Stop them first.` }
   return {
-    effect: `Its cursors are deleted, with ${await waitingIn(name)} waiting. Its next consumer starts a new group. This cannot be undone.`,
+    effect: `Its cursors are deleted, with ${await waitingIn(name, lag)} waiting. Its next consumer starts a new group. This cannot be undone.`,
     run: async () => {
       await call('deleteGroup', name)
       location.hash = href('groups')
@@ -295,7 +301,13 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
       >
         {value?.isPaused && <Badge tone="warning">paused</Badge>}
         {value?.isPaused && (
-          <Action label="Resume" title={`Resume ${group}?`} topic={topic} isPrimary plan={() => planResume(name)} />
+          <Action
+            label="Resume"
+            title={`Resume ${group}?`}
+            topic={topic}
+            isPrimary
+            plan={() => planResume(name, value.lag)}
+          />
         )}
         {value && !value.isPaused && (
           <Action label="Pause" title={`Pause ${group}?`} topic={topic} plan={() => planPause(name)} />
