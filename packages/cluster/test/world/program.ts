@@ -1,6 +1,7 @@
 import { type ActorRef, TestSystem } from '@walrus-log/actors'
 import { QueueServices } from '@walrus-log/actors/internal/log/queue/service/queue-services.js'
 import { entryUrl } from '@walrus-log/actors/internal/runtime/entries.js'
+import { partsLoaded } from '@walrus-log/actors/internal/runtime/load-part.js'
 import { answerCall, type FileSystem, type OpenFile } from '@walrus-log/core'
 import { raftPeerOn } from '#cluster/controller/raft.actor.js'
 import { type Actors, type NodeMachine, pause, type TierThread } from '#cluster/machine.js'
@@ -276,7 +277,15 @@ export class Program implements Owner {
  */
 export async function ticks(): Promise<void> {
   for (let count = 0; count < TICKS; count++) await tick()
+  // On a busy machine, even the import of a cached part yields to the event loop, which no tick reaches.
+  while (loaded !== partsLoaded()) {
+    loaded = partsLoaded()
+    await loaded
+    await tick()
+  }
 }
+
+let loaded = partsLoaded()
 
 const tick = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve))
 
