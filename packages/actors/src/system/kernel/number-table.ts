@@ -34,12 +34,10 @@ export class NumberTable<Value extends { readonly number: number }> {
     return value !== null && value.number === number ? value : undefined
   }
 
-  take(number: number): Value | undefined {
-    const value = this.get(number)
-    if (value === undefined) return undefined
-    this.#slots[this.#slotOf(number)] = null
+  /** The value must be in the table. */
+  remove(value: Value): void {
+    this.#slots[this.#slotOf(value.number)] = null
     this.count--
-    return value
   }
 
   all(): Value[] {
