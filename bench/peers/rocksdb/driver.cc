@@ -257,9 +257,8 @@ int main(int count_of_words, char** words) {
 
   const bool is_synced = assignment.Text("durability") == "each";
 
-  rocksdb::DB* opened;
-  Require(rocksdb::DB::Open(OptionsFor(is_batch, is_synced), assignment.Text("directory"), &opened));
-  const std::unique_ptr<rocksdb::DB> db(opened);
+  std::unique_ptr<rocksdb::DB> db;
+  Require(rocksdb::DB::Open(OptionsFor(is_batch, is_synced), assignment.Text("directory"), &db));
   const Producer producer{db.get(), values, is_batch, is_synced, static_cast<size_t>(assignment.Number("depth")),
                           static_cast<uint64_t>(assignment.Number("recordsMax"))};
 

@@ -10,7 +10,7 @@ import { describeMachine } from './machine.js'
 import { CURRENT, THIS_BUILD, versionOf } from './peer/walrus-node.js'
 import type { Part, PeerResults, Results } from './results.js'
 import type { Progress } from './run/contenders.js'
-import { debianVersion } from './set-up/debian.js'
+import { condaVersion } from './set-up/conda.js'
 import { MANIFESTS } from './set-up/tools.js'
 
 /** The peers beside the log, by workload. A system's variant is left out only if another is clearly faster, in writing and in reading. */
@@ -68,7 +68,7 @@ export async function measureParts(
     versions: { Walrus: versionOf(THIS_BUILD), ...peers },
     runs,
   })
-  const Redis = debianVersion(join(MANIFESTS, 'redis'), 'redis-server')
+  const Redis = condaVersion(join(MANIFESTS, 'redis'))
 
   results.pipeline ??= partOf(await comparePipelines(settings), {
     Redis,

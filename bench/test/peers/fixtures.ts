@@ -64,7 +64,7 @@ export function someResults(): Results {
       peer('kafka-tuned', 'Kafka', [measurement(50), measurement(100), measurement(100)]),
       peer('write-stream', 'fs.WriteStream', [measurement(200), null, measurement(1200)]),
       peer('better-sqlite3', 'better-sqlite3', [], 'it cannot'),
-      { name: 'rocksdb', title: 'RocksDB', about: '', version: null, missing: 'there is no apt-get', workloads: [] },
+      { name: 'rocksdb', title: 'RocksDB', about: '', version: null, missing: 'there is no micromamba', workloads: [] },
     ],
   }
 }

@@ -24,7 +24,7 @@ describe('the benchmark page', () => {
   })
 
   it('lists each peer that did not run, with the reason', () => {
-    expect(tables()).toContain('- RocksDB: not set up: there is no apt-get')
+    expect(tables()).toContain('- RocksDB: not set up: there is no micromamba')
     expect(tables()).toContain('- better-sqlite3: it cannot')
   })
 

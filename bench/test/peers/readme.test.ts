@@ -111,6 +111,6 @@ describe('--headline', () => {
   })
 
   it('refuses to run without a peer', () => {
-    expect(() => limitToHeadline(someResults().peers)).toThrow('needs rocksdb: there is no apt-get')
+    expect(() => limitToHeadline(someResults().peers)).toThrow('needs rocksdb: there is no micromamba')
   })
 })

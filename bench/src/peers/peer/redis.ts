@@ -1,12 +1,12 @@
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import type { Command, ServerPlan } from '../peer.js'
-import { debianLibraries, debianRoot, unpackDebianPackages } from '../set-up/debian.js'
+import { condaPrefix, installCondaPackage } from '../set-up/conda.js'
 import type { SetUpTools } from '../set-up/tools.js'
 
 /** A server that syncs each write before it replies. */
 export async function syncedRedis(tools: SetUpTools, directory: string, port: number): Promise<ServerPlan> {
-  const folder = await tools.prepared('redis', (made) => unpackDebianPackages(tools, made))
+  const folder = await tools.prepared('redis', (made) => installCondaPackage(tools, made))
   return { command: serverCommand(folder, directory, port), isReady: answersPing }
 }
 
@@ -37,8 +37,7 @@ function serverCommand(folder: string, directory: string, port: number): Command
     daemonize: 'no',
   }
   return {
-    file: join(debianRoot(folder), 'usr/bin/redis-server'),
+    file: join(condaPrefix(folder), 'bin/redis-server'),
     arguments: Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]),
-    environment: { LD_LIBRARY_PATH: debianLibraries(folder) },
   }
 }

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { Peer } from '../peer.js'
-import { debianLibraries, debianRoot, debianVersion, unpackDebianPackages } from '../set-up/debian.js'
+import { condaPrefix, condaVersion, installCondaPackage } from '../set-up/conda.js'
 import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability } from '../workload.js'
 
@@ -26,10 +26,10 @@ export const rocksdb: readonly Peer[] = [
 
 function prepare(tools: SetUpTools): Promise<string> {
   return tools.prepared('rocksdb', async (made) => {
-    await unpackDebianPackages(tools, made)
-    const include = join(debianRoot(made), 'usr/include')
-    const driver = ['-std=c++23', '-O2', `-I${include}`, 'driver.cc', '-o', 'driver']
-    const library = [`-L${debianLibraries(made)}`, '-Wl,--allow-shlib-undefined', '-l:librocksdb.so.7.8', '-lpthread']
+    await installCondaPackage(tools, made)
+    const [headers, libraries] = ['include', 'lib'].map((name) => join(condaPrefix(made), name))
+    const driver = ['-std=c++23', '-O2', `-I${headers}`, 'driver.cc', '-o', 'driver']
+    const library = [`-L${libraries}`, `-Wl,-rpath,${libraries}`, '-lrocksdb', '-lpthread']
     await tools.run('g++', [...driver, ...library], { cwd: made })
   })
 }
@@ -42,14 +42,10 @@ function rocksdbPeer(call: 'put' | 'batch', name: string, title: string, about: 
     async setUp(tools) {
       const folder = await prepare(tools)
       return {
-        version: debianVersion(folder, 'librocksdb7.8'),
+        version: condaVersion(folder),
         settings: ({ durability, depth }) =>
           `${SYNC[durability]}, ${call === 'batch' ? `batches of ${depth}` : 'one in flight'}`,
-        driver: {
-          file: join(folder, 'driver'),
-          arguments: [call],
-          environment: { LD_LIBRARY_PATH: debianLibraries(folder) },
-        },
+        driver: { file: join(folder, 'driver'), arguments: [call] },
       }
     },
   }
