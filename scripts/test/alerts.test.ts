@@ -125,7 +125,7 @@ test("an application reports every series that the jobs' rules and the guide's q
     actorMetrics(kit.walrus, { registry })
     const lines = (await registry.metrics()).split('\n').filter((line) => line.includes('walrus_queue_'))
     promtool(['check', 'metrics'], `${lines.join('\n')}\n`)
-    const guide = new URL('../../docs/guide/watching-jobs.md', import.meta.url)
+    const guide = new URL('../../docs/guide/prometheus.md', import.meta.url)
     const wanted = [RULES, guide].flatMap(
       (file) => fs.readFileSync(file, 'utf8').match(/walrus_queue_(?!recent_attempts)\w+/g)!,
     )
