@@ -35,7 +35,7 @@ export const ONE_THREAD_BUDGETS = {
   each: { calls: 80, bytes: 1240, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
   ask: { calls: 258, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
   subscription: {
-    calls: 453,
+    calls: 450,
     bytes: 9000,
     promises: 4.3,
     lookups: 8.5,

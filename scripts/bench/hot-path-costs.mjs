@@ -62,7 +62,8 @@ const takeCalls = await startCountingCalls(buildUrl)
 
 /** @type {typeof import('../../dist/index.js')} */
 const { Walrus, defineJournaledActor } = await import(`${buildUrl}/dist/index.js`)
-const walrus = await Walrus.open(directory, { writers: 'inline' })
+// A thread polls for as long as it waits, so those calls would count the machine's load.
+const walrus = await Walrus.open(directory, { writers: 'inline', actors: { polling: false } })
 
 /** @param {(operation: number) => Promise<unknown>} call */
 const awaited = (call) => async () => {
