@@ -1,4 +1,4 @@
-// Runs the steps and commands of docs/operating/security.md, security-migration.md and secrets.md on real nodes.
+// Runs the steps and commands of docs/operating/security.md and secrets.md on real nodes.
 
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
