@@ -9,7 +9,7 @@ import { row, section } from './pages.js'
 import { chain, type Site } from './site.js'
 import { append, expectTrips, logged, numbers, SEGMENT, startCluster, TIER, TRIPS } from './small-cluster.js'
 
-const full = section('runbook.md', 'A disk is full')
+const full = section('full-disk.md', 'Free space in a cluster')
 
 describe('one node', () => {
   const procedure = chain((site) => startCluster(site, PLAIN))

@@ -4,7 +4,7 @@ import { type Nodes, onClusters, serveLine } from './cluster.js'
 import { row, section } from './pages.js'
 import { TRIMMED } from './workload.js'
 
-const full = section('runbook.md', 'A disk is full')
+const full = section('full-disk.md', 'Free space in a cluster')
 
 const TRIM_CLUSTER = full.command('walrus trim trips --before 20000 --cluster')
 

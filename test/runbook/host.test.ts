@@ -8,7 +8,7 @@ import { TRIMMED } from './workload.js'
 const taking = section('backup.md', 'Take a backup')
 const restoring = section('backup.md', 'Restore a log on one host')
 const damaged = section('runbook.md', 'A log on one host is damaged')
-const full = section('runbook.md', 'A disk is full')
+const full = section('full-disk.md', 'Free space on one host')
 const trimming = section('retention.md', 'Trim or delete a topic')
 
 const BACK_UP = taking.command('walrus backup ./copy --dir ./data')

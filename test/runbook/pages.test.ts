@@ -4,9 +4,14 @@ import fs from 'node:fs'
 import { expect, test } from 'vitest'
 import { advisedCommands } from './advice.js'
 import { NOT_ADVICE, UNTESTED } from './advice-exceptions.js'
-import { rows, sectionsOf } from './pages.js'
+import { remediesOf, rows, sectionsOf } from './pages.js'
 
-const PAGES = ['runbook.md', 'backup.md']
+/** Each page, with the least numbers of remedies and of commands in code blocks that must be found in it. */
+const PAGES = [
+  ['runbook.md', 4, 2],
+  ['backup.md', 4, 3],
+  ['full-disk.md', 2, 1],
+] as const
 
 const folder = new URL('.', import.meta.url)
 const source = fs
@@ -26,23 +31,23 @@ test("each row of the runbook's tables, and each of its alternatives, has a test
   expect(symptoms.filter((symptom) => !starts.some((start) => symptom.startsWith(start)))).toEqual([])
 })
 
-test.each(PAGES)('each section of %s has a test', (page) => {
+test.each(PAGES)('each section of %s has a test', (page, remediesMin) => {
   const tested = literalsAfter(`\\bsection\\(\\s*'${page}',`)
-  const headings = sectionsOf(page).map(({ title }) => title)
-  expect(headings.length).toBeGreaterThan(3)
+  const headings = remediesOf(page).map(({ title }) => title)
+  expect(headings.length).toBeGreaterThanOrEqual(remediesMin)
   expect(headings.filter((heading) => !tested.includes(heading))).toEqual([])
 })
 
-test.each(PAGES)('each command in the code blocks of %s is run by a test', (page) => {
+test.each(PAGES)('each command in the code blocks of %s is run by a test', (page, _, commandsMin) => {
   const starts = literalsAfter('\\.command\\(')
   const commands = sectionsOf(page).flatMap(({ blockCommands }) => blockCommands)
-  expect(commands.length).toBeGreaterThan(2)
+  expect(commands.length).toBeGreaterThanOrEqual(commandsMin)
   expect(commands.filter((command) => !starts.some((start) => command.startsWith(start)))).toEqual([])
 })
 
 test("each command in the runbook's text is run by a test", () => {
   const starts = literalsAfter('\\.command\\(')
-  const commands = [...rows(), ...sectionsOf('runbook.md')]
+  const commands = [...rows(), ...remediesOf('runbook.md'), ...remediesOf('full-disk.md')]
     .flatMap(({ inlineCode }) => inlineCode)
     .filter((code) => code.startsWith('walrus '))
   expect(commands.length).toBeGreaterThan(20)

@@ -39,9 +39,13 @@ export function sectionsOf(page: string): Passage[] {
   return parts.map((part) => new Passage(part.slice(0, part.indexOf('\n')), part))
 }
 
-/** The rows of the runbook's tables of actions, with their symptoms as titles, and the items of its lists of alternatives. */
+/** The sections that say what to do. The others on the page about a full disk only describe. */
+export const remediesOf = (page: string): Passage[] =>
+  sectionsOf(page).filter(({ title }) => page !== 'full-disk.md' || title.startsWith('Free space'))
+
+/** The rows of the runbook's tables of actions, with their symptoms as titles, and the items of the remedies' lists of alternatives. */
 export function rows(): Passage[] {
-  const text = textOf('runbook.md')
+  const text = [textOf('runbook.md'), ...remediesOf('full-disk.md').map((remedy) => remedy.text)].join('\n')
   const tables = [...text.matchAll(/ \| Action \|\n.*\n((?:\|.*\n)+)/g)].map(([, body]) => body).join('')
   return [
     ...[...tables.matchAll(/^\| (.+?) \| (.+) \|$/gm)].map(([, symptom, action]) => new Passage(symptom, action)),

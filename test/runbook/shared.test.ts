@@ -14,7 +14,7 @@ import { row, section } from './pages.js'
 
 const frozen = section('runbook.md', "A shared log's owner is frozen")
 const jobs = section('runbook.md', 'Jobs wait or fail')
-const full = section('runbook.md', 'A disk is full')
+const full = section('full-disk.md', 'Free space on one host')
 const damaged = section('runbook.md', 'A log on one host is damaged')
 const died = row('A process of a shared log has died')
 const unanswered = row('`NO_QUORUM` or `UNKNOWN_OUTCOME`')

@@ -1,4 +1,4 @@
-// The rules of docs/reference/handlers.md, for every kind of handler.
+// The rules of docs/reference/handler-failures.md and handlers.md, for every kind of handler.
 
 import { decodeThrown, encodeError } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'

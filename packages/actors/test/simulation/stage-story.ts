@@ -20,7 +20,7 @@ const THREADS_MAX = 4
 const BLOCKED_MS = 1500
 /** How often the parent compares the cursors with its suspects. */
 const FORGET_MS = 1000
-/** How many threads the crash guard needs to fail a record's first attempt, as docs/reference/stages.md states it. */
+/** How many threads the crash guard needs to fail a record's first attempt, as docs/reference/handler-failures.md states it. */
 const GUARD_DEATHS_MAX = 8
 const KILLS_MAX = 4
 /** All records must have their outcome within this time. */
