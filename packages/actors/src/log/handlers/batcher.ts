@@ -75,7 +75,7 @@ export class Batcher<Item extends BatchItem, Result = never> {
   #running = 0
   #picks = 0
   #isGathering = false
-  #outageError: unknown
+  #lastError: unknown
   #pausedUntilMs = 0
   /** After an outage, batches grow again from one item. Otherwise an item that causes outages would never be alone. */
   #size: number
@@ -113,7 +113,7 @@ export class Batcher<Item extends BatchItem, Result = never> {
 
   /** The last error of an outage that lasts. */
   get outage(): { error: unknown } | undefined {
-    return this.#evidence.isOutage ? { error: this.#outageError } : undefined
+    return this.#evidence.isOutage ? { error: this.#lastError } : undefined
   }
 
   reconsider(): void {
@@ -230,13 +230,13 @@ export class Batcher<Item extends BatchItem, Result = never> {
     // The item in doubt may have been aborted during its witness's call.
     if (!this.#entries.has(split.head[0])) return
     if (split.next.length === 1) this.#addWitnesses(split)
+    this.#lastError = error
     const step = split.failed(error)
     if (step === 'counts') this.#reject(split.head[0], split.error)
     if (step !== 'outage') return
     // The engine then offers other items, one of which may succeed.
     const pauseMs = pauseForOutage(this.#engine.subject, this.#evidence, error)
     this.#pausedUntilMs = performance.now() + pauseMs
-    this.#outageError = error
     if (this.#evidence.isOutage) {
       this.#size = 1
       this.#reject(split.head[0], new Outage(DOUBT_PAUSES * pauseMs, split.error))
