@@ -36,7 +36,7 @@ groups:
           or predict_linear(walrus_disk_free_bytes[6h], 3 * 86400) < 0
         for: 15m
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full, or will be in three days. See 'A disk is full' in docs/operating/runbook.md."
+          summary: "The disk of {{ $labels.instance }} is nearly full, or will be in three days. See docs/operating/full-disk.md."
       - alert: WalrusPoolFills
         expr: walrus_pool_used_ratio >= 0.8
         for: 5m
@@ -76,7 +76,7 @@ groups:
         expr: max by (job, queue) (walrus_queue_disk_full) == 1
         for: 5m
         annotations:
-          summary: "The disk of {{ $labels.queue }} is full, so adds are refused, and jobs that write are postponed. See 'A disk is full' in docs/operating/runbook.md."
+          summary: "The disk of {{ $labels.queue }} is full, so adds are refused, and jobs that write are postponed. See docs/operating/full-disk.md."
       # All instances report one stored counter, and may replace each other. increase() would miss what happens between two of them.
       - record: walrus_queue_recent_attempts
         expr: >

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { assets, filesIn, root, sidebarFile, staged, write } from './files.mjs'
 
-const CONTENTS = 'docs/README.md'
+const CONTENTS = ['docs/README.md', 'docs/reference/README.md']
 const ERRORS_PAGE = 'docs/reference/errors.md'
 const MUST_BE_LISTED = /^docs\/(guide|operating|reference)\//
 const IMAGE = /\.(png|svg|jpg|gif|webp)$/
@@ -24,14 +24,14 @@ const withCodeHeadings = (page) =>
     .replace(/^\| code \|.*\n.*\n/m, '')
     .replace(/^\| `([A-Z_]+)` \| (.+) \| (.+) \|$/gm, '## $1\n\n**Cause:** $2.\n\n**Remedy:** $3.\n')
 
-/** The sections of docs/README.md, whose items have the form `- [Title](path.md): one line`. */
-function readContents() {
-  const [, ...sections] = read(CONTENTS).split(/^## /m)
+/** The sections of an index, whose items have the form `- [Title](path.md): one line`. @param {string} index */
+function readContents(index) {
+  const [, ...sections] = read(index).split(/^## /m)
   return sections.map((section) => ({
     title: section.split('\n')[0],
     items: [...section.matchAll(/^- \[(.+?)\]\(([^)\s]+)\)(.*)/gm)].map(([, title, link, about]) => ({
       title,
-      path: posix.join('docs', link),
+      path: posix.join(posix.dirname(index), link),
       about,
     })),
   }))
@@ -101,10 +101,11 @@ export function stagePages(api, problems) {
   // `include` adds to the set while this loop runs.
   for (const path of paths) stage(path, path === ERRORS_PAGE ? withCodeHeadings(read(path)) : read(path))
 
-  const contents = readContents()
+  const contents = CONTENTS.flatMap(readContents)
   const listed = contents.flatMap(({ items }) => items.map(({ path }) => path))
   for (const path of manual)
-    if (MUST_BE_LISTED.test(path) && !listed.includes(path)) problems.push(`${CONTENTS} does not list ${path}`)
+    if (MUST_BE_LISTED.test(path) && !listed.includes(path))
+      problems.push(`Neither ${CONTENTS.join(' nor ')} lists ${path}`)
 
   // An item whose page is missing has been reported as a broken link.
   const sections = contents.map(({ title, items }) => ({

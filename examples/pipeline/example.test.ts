@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { DatabaseSync } from 'node:sqlite'
 import { setTimeout } from 'node:timers/promises'
@@ -33,6 +33,10 @@ const programFiles = () =>
     .filter((name) => name.endsWith('.js'))
     .map((name) => ({ name, text: readFileSync(join(import.meta.dirname, name), 'utf8') }))
 
+const guide = readFileSync(join(import.meta.dirname, '../../docs/guide/pipeline.md'), 'utf8')
+const blocks = Array.from(guide.matchAll(/^```js\n(.*?)^```$/gms), ([, code]) => code)
+const batchStage = blocks.find((code) => code.startsWith('// In enrich.js'))!
+
 /** A copy of the example, and what became of each visit that was sent to it. */
 async function pipeline(settings: Record<string, string> = {}) {
   const main = join(copied(import.meta.url), 'main.js')
@@ -59,6 +63,10 @@ async function pipeline(settings: Record<string, string> = {}) {
     request,
     query,
     openLog,
+    edit(name: string, change: (text: string) => string) {
+      const file = join(dirname(main), name)
+      writeFileSync(file, change(readFileSync(file, { encoding: 'utf8', flag: 'a+' })))
+    },
     async start() {
       // In a process group of its own, so that one signal reaches all of its processes.
       const child = spawn(process.execPath, [main], { env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] })
@@ -180,11 +188,31 @@ test('bad requests are refused, and nothing of them is stored', TEST, async () =
   await check()
 })
 
+test("with the guide's batch stage, a visit that the model refuses is the only dead letter", TEST, async () => {
+  const { start, send, request, edit, openLog, check } = await pipeline()
+  const [, options] = /add `(.*?)` to its options/.exec(guide)!
+  edit('enrich.js', (text) => text.replace(/^export default.*/ms, batchStage))
+  edit('main.js', (text) =>
+    text.replace('.transform(', '.transformBatch(').replace("'visits.dead'", `$&, ${options.replace('10_000', '1')}`),
+  )
+  const model = `export const browsersOf = async (agents) => agents.map((agent) => {
+    const browser = Object.entries(${JSON.stringify(AGENTS)}).find(([, known]) => known === agent)
+    return browser[0]
+  })`
+  edit('model.js', () => model)
+  await start()
+  const unknown = { ...visitOf(-1), agent: 'unknown' }
+  const answers = await Promise.all([send(100), request({ body: JSON.stringify([unknown]) }), send(100)])
+  expect(answers).toMatchObject([202, { status: 202 }, 202])
+  await check()
+  await using walrus = await openLog()
+  const { letters } = await (await walrus.topic('visits.dead')).deadLetters()
+  expect(letters.map(({ record }) => record.value)).toEqual([unknown])
+})
+
 test('the guide shows the program, without the lines that only give types', () => {
-  const guide = readFileSync(join(import.meta.dirname, '../../docs/guide/pipeline.md'), 'utf8')
-  const blocks = Array.from(guide.matchAll(/^```js\n(.*?)^```$/gms), ([, code]) => code)
   const files = programFiles().map(({ name, text }) => `// ${name}\n${text.replace(/^ *\/\*\* @.*\n/gm, '')}`)
-  expect(blocks.sort()).toEqual(files.sort())
+  expect(blocks.filter((code) => code !== batchStage).sort()).toEqual(files.sort())
 })
 
 test('the program has at most 120 lines', () => {

@@ -8,6 +8,7 @@ import { isAtLeast } from '../release/releases.mjs'
 import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
+const wordsIn = (text: string): number => text.match(/\S+/g)?.length ?? 0
 const codesIn = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, code]) => code).sort()
 
 const folders = ['.', 'bench', 'docs', 'examples', 'test'].map((name) => join(root, name))
@@ -51,9 +52,15 @@ it('each changelog entry from 0.9.0 on has "Before you upgrade", "Added" and "Fi
   }
 })
 
+it('the five pages of the first hour begin the index, and have at most 6,000 words together', () => {
+  const first = [...read('docs/README.md').matchAll(/\]\((.+?)\)/g)].slice(0, 5).map(([, page]) => page)
+  expect(first).toEqual(['tutorial.md', 'concepts.md', 'guide/pipeline.md', 'guide/jobs.md', 'guide/actors.md'])
+  expect(wordsIn(first.map((page) => read(`docs/${page}`)).join('\n'))).toBeLessThanOrEqual(6000)
+})
+
 it('the README and each guide have at most 1,200 words, as `wc -w` counts them', () => {
   const tooLong = [join(root, 'README.md'), ...pagesIn(join(root, 'docs/guide'))]
-    .map((page) => ({ page, words: readFileSync(page, 'utf8').match(/\S+/g)?.length ?? 0 }))
+    .map((page) => ({ page, words: wordsIn(readFileSync(page, 'utf8')) }))
     .filter(({ words }) => words > 1200)
   expect(tooLong, 'move or drop what the reader does not need, but compress no sentence').toEqual([])
 })

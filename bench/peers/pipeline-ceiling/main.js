@@ -9,7 +9,7 @@ const SINK_WAIT_MS = 200
 
 const counts = {}
 const records = []
-let previous = null
+let previous = store.positions()[0] ?? null
 let timer
 
 function storeAll() {

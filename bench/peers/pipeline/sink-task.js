@@ -1,7 +1,7 @@
 // Runs the example's sink in a pool. Its position is the id of the last stored entry.
-import store, { positions } from './sink.js'
+import store from './sink.js'
 
-export const load = () => positions()[0] ?? null
+export const load = () => store.positions()[0] ?? null
 
 export default ({ texts, position, previous }) => {
   const records = texts.map((text) => ({ value: JSON.parse(text) }))

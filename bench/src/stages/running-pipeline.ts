@@ -15,8 +15,9 @@ import { Child, freePort, startServer } from '../peers/run/child.js'
 import { SetUpTools } from '../peers/set-up/tools.js'
 import { postVisits } from './load.js'
 
-const EXAMPLE = fileURLToPath(new URL('../../../examples/pipeline/', import.meta.url))
-const CEILING = fileURLToPath(new URL('../../peers/pipeline-ceiling/', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const EXAMPLE = join(ROOT, 'examples/pipeline')
+const CEILING = join(ROOT, 'bench/peers/pipeline-ceiling')
 const CONNECTIONS = 64
 /** A light load leaves each of its connections idle for this long, which is less than the server allows. */
 const IDLE_SECONDS = 0.5
@@ -155,11 +156,13 @@ export class RunningPipeline {
     return { program, environment: { REDIS_PORT: String(port) } }
   }
 
-  /** Copies the example, and then these files over it. */
+  /** Copies the example, and then these files over it. Its sink still imports `sqliteSink`. */
   #exampleWith(files: string): string {
     const program = join(this.#directory, 'program')
     const filter = (file: string): boolean => !['node_modules', 'data'].includes(basename(file))
     for (const folder of [EXAMPLE, files]) cpSync(folder, program, { recursive: true, filter })
+    mkdirSync(join(program, 'node_modules'))
+    symlinkSync(ROOT, join(program, 'node_modules/walrus-log'))
     return program
   }
 

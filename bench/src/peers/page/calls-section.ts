@@ -15,14 +15,14 @@ Higher is better for calls/s, and lower for the other figures. Losses are bold. 
 
 const WHY = `Walrus's lead depends on a free core for each thread, and on calls that follow each other closely. A thread then finds its next message by polling shared memory, and need not be woken.
 
-- **Beside a busy process**, both threads share a core and sleep between calls, so most of the time goes to the kernel. Both libraries' threads block in \`Atomics.wait\`. But an actor's thread needs a timeout, so that its timers and sockets keep running, and setting that timer is slow in a virtual machine. On Node 26 this is [a loss](known-issues.md#slower-than-a-release).
+- **Beside a busy process**, both threads share a core and sleep between calls, so most of the time goes to the kernel. Both libraries' threads block in \`Atomics.wait\`. But an actor's thread needs a timeout, so that its timers and sockets keep running, and setting that timer is slow in a virtual machine. A timeout that is long enough to be cheap would delay the thread's timers.
   On a shared core, a moved buffer is also slower than piscina's, because its port and its lane each wake the receiver.
 - **At 1,000 calls a second**, the threads of all three libraries sleep between calls, and each call must wake them.
 - **Behind a long call**, the short calls themselves take 20 ms in either pool. In Walrus, each also passes through the pool's router.`
 
 const METHOD = `### How the calls are compared
 
-- **The calls** add two numbers, or change one byte of a buffer that is [moved](../guide/large-calls.md) in both directions. Each answer is checked. Nothing is written to disk.
+- **The calls** add two numbers, or change one byte of a buffer that is [moved](../guide/actor-threads.md#move-a-buffer) in both directions. Each answer is checked. Nothing is written to disk.
 - **Each library has its own process**, and they take turns in short slices. After one untimed round, the rounds alternate their order. A round's result is the median of its slices.
 - **CPU time** is that of the whole process. The paced caller sleeps on Node's shortest timer before each call, so its CPU time includes that timer.
 - **The busy process** computes without a pause, and so occupies one core.

@@ -50,7 +50,7 @@ export type EntitiesOptions<Args = unknown> = {
   keepDeletedMs?: number | undefined
   /**
    * In a shared log or a cluster: if a thread that runs entities is blocked for this many milliseconds, at least 2,000, other threads and
-   * processes take over its partitions. See docs/reference/consumers.md. Default: it keeps them.
+   * processes take over its partitions. See docs/reference/handler-failures.md. Default: it keeps them.
    */
   blockedTimeoutMs?: number | undefined
   /**

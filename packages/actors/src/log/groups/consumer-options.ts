@@ -24,7 +24,7 @@ export type ConsumerOptions = {
   name?: string | undefined
   /**
    * If the consumer's thread is blocked for this many milliseconds, at least 2,000, its partitions go to the group's other consumers, which
-   * repeat its uncommitted records. It gets a share again once it runs. Default: it keeps its partitions. See docs/reference/consumers.md.
+   * repeat its uncommitted records. It gets a share again once it runs. Default: it keeps its partitions. See docs/reference/handler-failures.md.
    */
   blockedTimeoutMs?: number | undefined
   /** Whether `for await` waits for new records. If false, it ends when all records are read. Default: true, unless there is a `to`. */

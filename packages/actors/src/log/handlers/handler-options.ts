@@ -1,4 +1,4 @@
-// The options that every kind of handler has, with one meaning. See docs/reference/handlers.md.
+// The options that every kind of handler has, with one meaning. See docs/reference/handler-failures.md.
 
 import { checkName, shown, TIMER_MS_MAX, WalrusError } from '@walrus-log/core'
 import { inNoContext } from '../../runtime/async-context.js'
