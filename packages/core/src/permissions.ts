@@ -22,6 +22,16 @@ export function requireNetPermission(user: string, field: string): void {
   if (isDenied('net')) throw denied(`the sockets that ${user} needs`, '--allow-net', field)
 }
 
+/** Throws `INVALID_ARGUMENT` if this thread is under the model, which has no flag that allows syncs. `user` names what needs them. */
+export function requireSyncPermission(user: string, field: string, instead: string): void {
+  if (process.permission === undefined) return
+  throw new WalrusError(
+    'INVALID_ARGUMENT',
+    `Node's permission model does not allow the syncs that ${user} needs; ${instead}, or start Node without --permission`,
+    { field },
+  )
+}
+
 /** Throws `INVALID_ARGUMENT` unless this thread may read each file that one of the options in `fields` names. */
 export function requireFilePermissions<Field extends string>(
   options: Partial<Record<Field, string | undefined>>,

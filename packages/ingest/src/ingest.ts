@@ -10,6 +10,7 @@ import {
   lockTemporaryFile,
   maxOf,
   minOf,
+  requireSyncPermission,
   SHARED_FOLDER,
   usableCores,
   WalrusError,
@@ -115,6 +116,11 @@ async function ingestInputs(
   if (!options.resume) codecOfAll(inputs, options)
   checkRecords(inputs, options)
   const { dir, store, durability, namespace, cluster, timeoutMs, token, tokenFile, secret, secretFile, tls } = options
+  // For a cluster, `directory` holds the nodes' addresses instead of a path.
+  const isCluster = options.walrus ? !isAbsolute(options.walrus.directory) : cluster !== undefined
+  // This thread syncs the notes.
+  if (isOfFiles && !isCluster)
+    requireSyncPermission('an ingest of files', 'files', 'append the records with a producer')
   // An unopened gzip file may contain any amount of new data, so the input does not count as small.
   const isSmall = producersFor(inputs) === 0 && inputs.length === files.length
   const walrus =
@@ -133,8 +139,6 @@ async function ingestInputs(
   let lock: DirectoryLock | undefined
   try {
     const name = await nameOfTopic(walrus, topicName, options)
-    // For a cluster, `directory` holds the nodes' addresses instead of a path.
-    const isCluster = !isAbsolute(walrus.directory)
     if (isOfFiles && isCluster) notes = await notesInCluster(walrus, name)
     else if (isOfFiles) {
       const directory = join(walrus.directory, name)

@@ -13,7 +13,7 @@ const CHECKOUT = new URL('../../../../', import.meta.url)
 /** Runs the code with the manual's flags, in a folder that has no `data` yet. `refusal` resolves to the flags that an error asks for. */
 async function run(code: string, flags: string[]): Promise<{ output: unknown; names: string[]; folder: string }> {
   const folder = fs.realpathSync(temporaryDirectory())
-  const program = `import { Cluster, listenKafka, Walrus } from '${CHECKOUT}dist/index.js'
+  const program = `import { Cluster, ingest, listenKafka, Walrus } from '${CHECKOUT}dist/index.js'
     const refusal = (call) => call.then(() => 'allowed', (error) => error.message.split('start Node with ').at(-1))
     ${code}`
   fs.writeFileSync(path.join(folder, 'main.mjs'), program)
@@ -63,4 +63,17 @@ test('with --allow-net, a new shared log opens, and a node still needs its files
     ['--allow-net'],
   )
   expect(output).toEqual([0, `--allow-fs-write="${folder}/node/*"`, '--allow-fs-read for that file'])
+})
+
+test('calls that would sync in the calling thread are refused before they create anything', async () => {
+  const { output, names } = await run(
+    `const calls = [Walrus.open('./data', { writers: 'inline' }), ingest({ files: ['main.mjs'], format: 'lines' })]
+    console.log(JSON.stringify((await Promise.allSettled(calls)).map(({ reason }) => [reason.field, reason.message])))`,
+    [],
+  )
+  expect(output).toEqual([
+    ['writers', expect.stringMatching(/^INVALID_ARGUMENT: .*use writers: 'threads'/)],
+    ['files', expect.stringMatching(/^INVALID_ARGUMENT: .*without --permission/)],
+  ])
+  expect(names).toEqual(['main.mjs'])
 })
