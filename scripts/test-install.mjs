@@ -1,7 +1,7 @@
 // Installs the package from the last commit into an empty temporary folder, as `npm install git+URL` does, and exercises it there.
 
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -19,6 +19,13 @@ const expect = (found, wanted) => {
 try {
   // npm 12 installs from Git only with --allow-git. Older versions ignore the option.
   run('npm', 'install', '--prefix', app, '--allow-git=root', '--loglevel=error', `git+${pathToFileURL(root).href}`)
+  const readme = readFileSync(join(app, 'node_modules/walrus-log/README.md'), 'utf8')
+  const [tally, hello] = [...readme.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code)
+  writeFileSync(join(app, 'tally.mjs'), tally)
+  writeFileSync(join(app, 'hello.mjs'), hello)
+  expect(run(process.execPath, 'hello.mjs'), "sent to ada\n{ to: 'LAX' }\n2\n")
+  rmSync(join(app, 'data'), { recursive: true })
+
   writeFileSync(join(app, 'trips.ndjson'), '{"from":"SFO"}\n')
   run('npx', 'walrus', 'ingest', 'trips.ndjson')
   const program = `ingest({ files: ['trips.ndjson'] }).then(async () => {

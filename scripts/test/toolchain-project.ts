@@ -90,6 +90,10 @@ export class Project {
     return output
   }
 
+  write(file: string, text: string): void {
+    writeFileSync(join(this.directory, file), text)
+  }
+
   edit(file: string, from: string, to: string): void {
     const path = join(this.directory, file)
     const text = readFileSync(path, 'utf8')

@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
-import { basename, join } from 'node:path'
+import { basename, join, relative } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
+import { rolldown } from 'rolldown'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Walrus } from '../../dist/index.js'
 import { reservePort } from '../../packages/cluster/test/support/ports.js'
@@ -35,6 +37,14 @@ afterAll(() => rmSync(packed, { recursive: true }))
 const install = async (name: string, ...shared: string[][]) => Project.install(name, await packOnce(), shared.flat())
 const offline = ({ directory }: Project) => ({ NODE_OPTIONS: `--require ${join(directory, 'offline.cjs')}` })
 const readPage = (name: string): string => readFileSync(join(root, 'docs/operating', name), 'utf8')
+const blocksOf = (text: string): string[] =>
+  [...text.matchAll(/^```\w+\n(?:(?:\/\/|#) \S+\n)?(.*?)\n```$/gms)].map(([, code]) => code)
+const sectionOf = (title: string): string =>
+  readPage('runtimes.md')
+    .split(/^## /m)
+    .find((section) => section.startsWith(`${title}\n`))!
+/** Tests run the code blocks of these sections as the page has them. */
+const [PERMISSIONS, EXECUTABLE] = ["Node's permission model", 'A single executable'].map(sectionOf)
 const get = async (port: number): Promise<string> => (await fetch(`http://127.0.0.1:${port}/jobs`)).text()
 
 test.each(['docker.md', 'frameworks.md', 'runtimes.md'])(
@@ -44,7 +54,7 @@ test.each(['docker.md', 'frameworks.md', 'runtimes.md'])(
     const sources = files
       .filter((file) => file.isFile())
       .map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'))
-    const blocks = [...readPage(name).matchAll(/^```\w+\n(?:(?:\/\/|#) \S+\n)?(.*?)\n```$/gms)].map(([, code]) => code)
+    const blocks = blocksOf(readPage(name).replace(PERMISSIONS, '').replace(EXECUTABLE, ''))
     expect(blocks).not.toEqual([])
     expect(blocks.filter((code) => !sources.some((source) => source.includes(code)))).toEqual([])
   },
@@ -160,12 +170,117 @@ async function besideWorker(project: Project, port: number, env: Env, stopWeb: (
   expect(await worker.ended).toEqual({ code: 0, output: '' })
 }
 
+const HELLO = "sent to ada\n{ to: 'LAX' }\n2\n"
+const HANDLED = 'counted 7, staged 2\n'
+
+/** Installs the package beside the README's program, as `hello.mjs`, and `handlers.mjs`. */
+async function installPrograms(): Promise<Project> {
+  const project = await install('node')
+  const [tally, hello] = blocksOf(readFileSync(join(root, 'README.md'), 'utf8'))
+  project.write('tally.mjs', tally)
+  project.write('hello.mjs', hello)
+  return project
+}
+
+/** The manual's command with more flags, which the manual must name. It runs `program` in place of `main.mjs`. */
+function limited(program: string, ...flags: string[]): string {
+  const quiet = '--disable-warning=SecurityWarning'
+  for (const flag of [quiet, ...flags]) expect(PERMISSIONS).toContain(`\`${flag}\``)
+  const [command] = blocksOf(PERMISSIONS)
+  return command.replace('main.mjs', [quiet, '--disable-warning=ExperimentalWarning', ...flags, program].join(' '))
+}
+
+describe("with the manual's flags for the permission model", () => {
+  const PROCESSES = ['--allow-net', '--allow-child-process']
+
+  test("the README's program, a shared log, and jobs and stages on threads and in processes run", async () => {
+    const project = await installPrograms()
+    const runs = [
+      [limited('hello.mjs'), HELLO],
+      [limited('handlers.mjs'), HANDLED],
+      [limited('handlers.mjs --shared', '--allow-net'), HANDLED],
+      [limited('handlers.mjs --isolation process', ...PROCESSES), HANDLED],
+      [limited('handlers.mjs --shared --isolation process', ...PROCESSES), HANDLED],
+    ]
+    for (const [command, output] of runs) {
+      expect(await project.run(command), command).toBe(output)
+      rmSync(join(project.directory, 'data'), { recursive: true })
+    }
+  })
+
+  test('the example pipeline stores and counts a visit', async () => {
+    const project = await install('node')
+    await project.run('cp -r node_modules/walrus-log/examples/pipeline .')
+    const [port, totalsPort] = [await reservePort(), await reservePort()]
+    const env = { HOST: '127.0.0.1', PORT: `${port}`, TOTALS_PORT: `${totalsPort}`, DATA_DIR: './data' }
+    const { output } = project.start(limited('pipeline/main.js', ...PROCESSES), { env })
+    await expect.poll(output).toContain('listens')
+    const body = JSON.stringify([{ id: 1, url: 'https://example.org/prices', agent: 'Firefox/128.0' }])
+    expect((await fetch(`http://127.0.0.1:${port}/visits`, { method: 'POST', body })).status).toBe(202)
+    await expect.poll(() => get(totalsPort)).toBe('{"Firefox":1}')
+    await expect
+      .poll(() => {
+        using db = new DatabaseSync(join(project.directory, 'data/visits.db'), { readOnly: true })
+        return db.prepare('SELECT path FROM visits').get()?.['path']
+      })
+      .toBe('/prices')
+    expect(output()).not.toMatch(/Error|Warning/)
+  })
+})
+
+describe('a single executable', () => {
+  const [settings, commands] = blocksOf(EXECUTABLE)
+  const env = { NODE_OPTIONS: '--disable-warning=ExperimentalWarning' }
+
+  /** Follows the manual, with other settings if there are `changes`. Returns a folder that holds only the executable. */
+  async function build(project: Project, changes: object = {}): Promise<string> {
+    project.write('sea.json', JSON.stringify({ ...JSON.parse(settings), ...changes }))
+    for (const command of commands.split('\n')) await project.run(command)
+    const folder = temporaryDirectory()
+    await project.run(`mv my-app ${folder}`)
+    return folder
+  }
+
+  test("runs the README's program, a shared log and handlers on threads, and refuses child processes", async () => {
+    const project = await installPrograms()
+    project.write('main.mjs', "await import(process.env.PROGRAM ?? './handlers.mjs')")
+    const cwd = await build(project)
+    rmSync(join(project.directory, 'node_modules'), { recursive: true })
+    expect(await project.run('./my-app', { cwd, env: { ...env, PROGRAM: './hello.mjs' } })).toBe(HELLO)
+    for (const command of ['./my-app', './my-app --shared']) {
+      rmSync(join(cwd, 'data'), { recursive: true })
+      expect(await project.run(command, { cwd, env })).toBe(HANDLED)
+    }
+    const { code, output } = await project.start('./my-app --isolation process', { cwd, env }).ended
+    expect([code, output]).toEqual([1, expect.stringMatching(/INVALID_ARGUMENT: .*omit it to use threads/)])
+  })
+
+  test('with the package in its bundle or its assets fails with an error that names the archive', async () => {
+    const project = await installPrograms()
+    const { directory } = project
+    const bundle = await rolldown({ input: join(directory, 'hello.mjs'), platform: 'node', logLevel: 'silent' })
+    await bundle.write({ file: join(directory, 'bundle.mjs'), codeSplitting: false })
+    await bundle.close()
+    const files = readdirSync(join(directory, 'node_modules'), { recursive: true, withFileTypes: true })
+      .filter((file) => file.isFile())
+      .map((file) => relative(directory, join(file.parentPath, file.name)))
+    const assets = Object.fromEntries(files.map((file) => [file, file]))
+    for (const changes of [
+      { main: 'bundle.mjs', useVfs: false },
+      { main: 'hello.mjs', assets },
+    ]) {
+      const cwd = await build(project, { ...changes, vfsArchive: undefined })
+      const { code, output } = await project.start('./my-app', { cwd }).ended
+      expect([code, output]).toEqual([1, expect.stringMatching(/BUNDLED: .*"vfsArchive"/)])
+    }
+  })
+})
+
 describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', () => {
-  test('the package works on Node, also in TypeScript and with limited permissions', async () => {
+  test('the package works on Node, also in TypeScript', async () => {
     const project = await install('node', APP, TYPESCRIPT)
     expect(await project.run('start')).toBe(`${DONE}\n`)
     expect(await project.run('strip')).toBe(`${DONE}\n`)
-    expect(await project.run('limited')).toContain(DONE)
   })
 
   test('the package works with every Vitest pool', async () => {
