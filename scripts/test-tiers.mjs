@@ -27,7 +27,7 @@ export const NEEDS = {
     ...below(KAFKA, 'clients/clients compare wire/tables'),
     ...below(`${CLUSTER}/nodes`, 'kafka-failover kafka-secured'),
   ],
-  'a build of the last release': below('test/released', 'busy-queue ingest shared upgrade wal'),
+  'a build of the last release': below('test/released', 'busy-queue ingest pipeline shared upgrade wal'),
 }
 
 /** @type {Record<Tier, string[]>} */
