@@ -192,15 +192,20 @@ test("with the guide's batch stage, a visit that the model refuses is the only d
   const { start, send, request, edit, openLog, check } = await pipeline()
   const [, options] = /add `(.*?)` to its options/.exec(guide)!
   edit('enrich.js', (text) => text.replace(/^export default.*/ms, batchStage))
-  edit('main.js', (text) =>
-    text.replace('.transform(', '.transformBatch(').replace("'visits.dead'", `$&, ${options.replace('10_000', '1')}`),
-  )
-  const model = `export const browsersOf = async (agents) => agents.map((agent) => {
-    const browser = Object.entries(${JSON.stringify(AGENTS)}).find(([, known]) => known === agent)
-    return browser[0]
-  })`
+  edit('main.js', (text) => text.replace('.transform(', '.transformBatch(').replace("'visits.dead'", `$&, ${options}`))
+  // Each thread finds the model down at first.
+  const model = `import { NonRetryableError } from 'walrus-log'
+    let calls = 0
+    export const browsersOf = async (agents) => agents.map((agent) => {
+      if (++calls <= 3) throw new Error('the model is down')
+      const browser = Object.entries(${JSON.stringify(AGENTS)}).find(([, known]) => known === agent)
+      if (browser === undefined) throw new NonRetryableError('unknown agent')
+      return browser[0]
+    })`
   edit('model.js', () => model)
   await start()
+  expect(await send(1)).toBe(202)
+  await check()
   const unknown = { ...visitOf(-1), agent: 'unknown' }
   const answers = await Promise.all([send(100), request({ body: JSON.stringify([unknown]) }), send(100)])
   expect(answers).toMatchObject([202, { status: 202 }, 202])

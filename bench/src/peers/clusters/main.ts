@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { UsageError } from '../../arguments.js'
 import { makeRunDirectory, removeTree, warmMemory } from '../../disk.js'
 import { parseArguments } from '../arguments.js'
@@ -42,6 +42,7 @@ export async function compareClusters(words: readonly string[], progress: Progre
   const results = chosen.render === undefined ? await measureAll(chosen, file, progress) : readResults(chosen.render)
   const page = pageOf(results)
   if (file !== undefined) {
+    mkdirSync(dirname(file), { recursive: true })
     writeFileSync(file, `${JSON.stringify(results)}\n`)
     writeFileSync(file.replace(/json$/, 'md'), `${page}\n`)
   }
