@@ -1,6 +1,9 @@
 import { partitionOfKey, Walrus } from 'walrus-log'
 import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
+/** The default of an entity type. */
+const PARTITIONS = 4
+
 /**
  * Creates a log with `keys` sleeping customers that have made `each` payments of one cent apiece. The last payment goes through the entity,
  * so that the stored states are laid out as in real use.
@@ -14,13 +17,14 @@ export async function makeHistory(directory: string, keys: number, each: number,
 
 /** Writes the events with plain producers, in the format of docs/internals/format.md. This is many times faster than using entities. */
 async function writePayments(walrus: Walrus, keys: number, each: number): Promise<void> {
-  await openCustomers(walrus, { threads: 0 })
-  const [events, states] = [await walrus.topic(TOPIC), await walrus.topic(`${TOPIC}.states`)]
-  const { partitions } = events.config
-  const keysOf = Array.from({ length: partitions }, (): { key: Uint8Array }[] => [])
+  // Once entities have opened these topics, they refuse appends.
+  const options = { codec: 'msgpack', partitions: PARTITIONS } as const
+  const events = await walrus.topic(TOPIC, options)
+  const states = await walrus.topic(`${TOPIC}.states`, { ...options, cleanup: 'compact' })
+  const keysOf = Array.from({ length: PARTITIONS }, (): { key: Uint8Array }[] => [])
   for (let number = 0; number < keys; number++) {
     const key = Buffer.from(keyOf(number))
-    keysOf[partitionOfKey(key, partitions)].push({ key })
+    keysOf[partitionOfKey(key, PARTITIONS)].push({ key })
   }
   for (const [partition, own] of keysOf.entries()) {
     await using paying = events.producer({ partition })
