@@ -13,7 +13,7 @@ export function callsSection(part: Results['calls']): string {
 const WHAT = `The main thread calls an actor in another thread, or an [\`'idle'\` pool](../guide/actor-threads.md) of two. The same calls go through piscina, and through comlink, which has no pool.
 Higher is better for calls/s, and lower for the other figures. Losses are bold. The README shows the rate of one caller, alone and beside a busy process.`
 
-const WHY = `Walrus's lead depends on a free core for each thread, and on calls that follow each other closely. A thread then finds its next message by polling shared memory, and need not be woken.
+const WHY = `Walrus's lead depends on a free core for each thread, and on calls that follow each other closely. A thread then finds its next message by polling shared memory, and need not be woken. So the lead is largest where waking an idle core is slow, as in this virtual machine.
 
 - **Beside a busy process**, both threads share a core and sleep between calls, so most of the time goes to the kernel. Both libraries' threads block in \`Atomics.wait\`. But an actor's thread needs a timeout, so that its timers and sockets keep running, and setting that timer is slow in a virtual machine. A timeout that is long enough to be cheap would delay the thread's timers.
   On a shared core, a moved buffer is also slower than piscina's, because its port and its lane each wake the receiver.

@@ -37,7 +37,9 @@ This page explains the [README's table](../../README.md#performance). [\`npm run
 along with [all tables, settings and other plots](${plots}/${TABLES_FILE}).
 
 Rely on the ratios, because absolute numbers depend on the machine. Each round measures all peers within minutes of each other, and a ratio
-is the median over the rounds. This machine's disk is fast, and all code is warm; see also [slow syncs and cold processes](benchmarks-features.md#slow-syncs-and-cold-processes).`
+is the median over the rounds. This machine's disk is fast, and all code is warm; see also [slow syncs and cold processes](benchmarks-features.md#slow-syncs-and-cold-processes).
+
+Other pages have [single features](benchmarks-features.md), [clusters](benchmarks-clusters.md), [the Kafka listener](benchmarks-kafka.md), [security and object stores](benchmarks-security-and-store.md), and [bare system calls](benchmarks-baselines.md).`
 
 function machineSection(results: Results): string {
   const { machine, settings } = results

@@ -6,7 +6,7 @@ export const rivalsOf = ({ peers }: Results): PeerResults[] =>
   peers.filter(({ name }) => name !== CURRENT.default && name !== CURRENT.inline)
 
 const PLAIN_FILE =
-  "It passes its input to the operating system unchanged, without record boundaries, checksums, offsets or an index, and the file has no concurrent readers. Without a sync, two copies and a checksum take a fifth of a record's CPU time in the log."
+  'It passes its input to the operating system unchanged, without record boundaries, checksums, offsets or an index, and the file has no concurrent readers. The log also copies each record twice.'
 const LESS_AROUND_SYNC =
   "The log does more around each sync. By default it passes each record to a writer thread and waits to be woken, which `writers: 'inline'` avoids. It also validates the batch, checks that its file has not been deleted or renamed, and records how far other processes may read."
 const OWN_SYNC =
