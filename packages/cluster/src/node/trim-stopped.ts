@@ -23,7 +23,7 @@ export interface StoppedTrim {
   directory: string
   topic: string
   before: 'end' | number | Date
-  /** Defaults to all partitions. */
+  /** Defaults to all partitions that have a folder. */
   partition?: number | undefined
   /** The folder is a single-host log, whose `producers.json` determines which segments the producers need. */
   isHost?: boolean | undefined
@@ -57,7 +57,14 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   const config = requireTopic(store, topic)
   const owner = findOwner(fs, trim.directory, config)
   if (owner !== undefined) throw ownedTopicError(topic, owner, 'a trim')
-  const replicas = partitionsOf(config, trim.partition).map((partition) => {
+  // A node has folders only for its own replicas.
+  const present = partitionsOf(config, trim.partition).filter((at) => fs.exists(store.partitionDirectory(topic, at)))
+  if (present.length === 0) {
+    const what = trim.partition === undefined ? topic : `partition ${trim.partition} of ${topic}`
+    const message = `this node has no replica of ${what}, so there is nothing to trim; trim the nodes that have one`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
+  }
+  const replicas = present.map((partition) => {
     const directory = store.partitionDirectory(topic, partition)
     // After a crash, the last records may exist only in the write-ahead log.
     settleTicket(fs, directory, 'strict')

@@ -18,9 +18,9 @@ const folderOf = ({ id }: WorldNode): string => `/data/node-${id}/orders/0`
 const firstOf = (node: WorldNode): number =>
   Math.max(loadState(node.disk, folderOf(node)).offsetFirst, segmentBases(node.disk.list(folderOf(node)))[0] ?? 0)
 
-function trim({ disk, id }: WorldNode, before: 'end' | number = 'end') {
+function trim({ disk, id }: WorldNode, before: 'end' | number = 'end', partition?: number) {
   const machine = { fs: disk, lock: () => ({ release() {} }) } as unknown as Parameters<typeof trimStoppedNode>[0]
-  return trimStoppedNode(machine, { directory: `/data/node-${id}`, topic: 'orders', before })
+  return trimStoppedNode(machine, { directory: `/data/node-${id}`, topic: 'orders', before, partition })
 }
 
 /** The topic `orders` with all `VALUES` on all its replicas. The leader is the first of `replicas`. */
@@ -206,4 +206,20 @@ test('records that a repair has skipped count as corruption, and are fetched fro
   world.start(intact)
   await world.until('there are two replicas again', async () => (await status()).copies.length === 2)
   expect(await ask(repaired, 'GET orders')).toEqual([`OK ${VALUES[0]}`])
+})
+
+test('a node that has replicas of only some partitions trims those', async () => {
+  const { world } = await quietCluster(4, NO_CHECKS)
+  const program = new ConnectedProgram(settingOf(world, 60_000))
+  onTestFinished(() => program.log.kill())
+  const topic = await world.settled('it is created', program.open('orders', { partitions: 4, copies: 2 }))
+  for (const partition of [0, 1, 2, 3])
+    await world.settled('it is appended', append(topic.producer({ partition }), 'value'))
+  await world.pass(1000)
+  for (const node of world.nodes) world.kill(node, false)
+  const trimmed = world.nodes.map((node) => trim(node))
+  const expected = [0, 0, 1, 1, 2, 2, 3, 3].map((partition) => ({ partition, first: 1, next: 1 }))
+  expect(trimmed.flat().toSorted((a, b) => a.partition - b.partition)).toEqual(expected)
+  const without = trimmed.findIndex(([{ partition }]) => partition !== 0)
+  expect(() => trim(world.nodes[without], 'end', 0)).toThrow('this node has no replica of partition 0 of orders')
 })
