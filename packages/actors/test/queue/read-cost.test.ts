@@ -17,12 +17,16 @@ async function bytesReadBy(action: () => Promise<unknown>): Promise<number> {
   return total() - before
 }
 
-/** Writes garbage until the queue has copied all its jobs forward, and trimmed their records. */
+/**
+ * Writes so much garbage that the queue copies all its jobs forward once, and trims their records. With twice as much, it would soon copy
+ * them again, and those reads would count as the jobs'. So the amount must not depend on how long a trim takes.
+ */
 async function copyForward(queue: Backlog, count: number): Promise<void> {
-  const litter = (): Promise<unknown> => queue.add('.'.repeat(1024 * 1024), { id: '0' })
-  while (queue.topic.offsets()[0].first < count) await litter()
+  const mebibytes = 28 + count / 1400
+  for (let left = mebibytes; left > 0; left--) await queue.add('.'.repeat(1024 * 1024), { id: '0' })
   // Each turn writes an entry until the rest of the garbage is cleaned too.
   for (let seen = -1; seen !== queue.topic.offsets()[0].next; await queue.counts()) seen = queue.topic.offsets()[0].next
+  await untilPasses(() => expect(queue.topic.offsets()[0].first).toBeGreaterThanOrEqual(count))
 }
 
 async function bytesPerStart(count: number, shape: ShapeName, history: History): Promise<number> {
