@@ -44,7 +44,9 @@ async function expectRevisedJobs(walrus: Walrus): Promise<void> {
 }
 
 async function expectCountsAndPlaces(walrus: Walrus): Promise<void> {
-  const { attempts } = (await (await walrus.queue('reports')).admin.status()).stats
+  const reports = await walrus.queue('reports')
+  // The last release runs this check too, and 0.9.0 has the internal call on the queue itself.
+  const { attempts } = (await (reports.admin ?? reports).status()).stats
   expect(attempts?.outcomes).toMatchObject({ done: 1, retried: 1, failed: 1 })
   for (const { count, buckets } of [attempts!.waited, attempts!.ran])
     expect([count, buckets.at(-1)?.count]).toEqual([3, 3])
