@@ -4,6 +4,7 @@ import {
   isDate,
   loadProducersSince,
   loadState,
+  missingPartitions,
   offsetInAll,
   offsetOfTime,
   ownedTopicError,
@@ -23,7 +24,7 @@ export interface StoppedTrim {
   directory: string
   topic: string
   before: 'end' | number | Date
-  /** Defaults to all partitions that have a folder. */
+  /** Defaults to all partitions of which the node has a replica. */
   partition?: number | undefined
   /** The folder is a single-host log, whose `producers.json` determines which segments the producers need. */
   isHost?: boolean | undefined
@@ -57,8 +58,8 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   const config = requireTopic(store, topic)
   const owner = findOwner(fs, trim.directory, config)
   if (owner !== undefined) throw ownedTopicError(topic, owner, 'a trim')
-  // A node has folders only for its own replicas.
-  const present = partitionsOf(config, trim.partition).filter((at) => fs.exists(store.partitionDirectory(topic, at)))
+  const missing = new Set(missingPartitions(fs, trim.directory, topic))
+  const present = partitionsOf(config, trim.partition).filter((partition) => !missing.has(`${topic}/${partition}`))
   if (present.length === 0) {
     const what = trim.partition === undefined ? topic : `partition ${trim.partition} of ${topic}`
     const message = `this node has no replica of ${what}, so there is nothing to trim; trim the nodes that have one`
