@@ -9,10 +9,15 @@ export const NO_LOCK = () => ({ release() {} })
 
 const folderOf = ({ id }: WorldNode): string => `/data/node-${id}`
 
+/** Runs `walrus trim`. */
+export function trim(node: WorldNode, topic: string, before: 'end' | number = 'end', partition?: number) {
+  return trimStoppedNode({ fs: node.disk, lock: NO_LOCK }, { directory: folderOf(node), topic, before, partition })
+}
+
 /** Runs `walrus trim --before end`. Returns false if the trim is refused, as it is for journal and entity topics. */
 export function trimByHand(world: World, node: WorldNode, topic: string): boolean {
   try {
-    trimStoppedNode({ fs: node.disk, lock: NO_LOCK }, { directory: folderOf(node), topic, before: 'end' })
+    trim(node, topic)
     world.say(`${topic} is trimmed on node ${node.id}`)
     return true
   } catch (error) {

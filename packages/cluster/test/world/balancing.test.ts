@@ -6,9 +6,9 @@ import { Links } from '#cluster/net/links.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
 import { UNUSED_MS } from '#cluster/node/moved-replicas.js'
 import { Replicas } from '#cluster/node/replicas.js'
-import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { trim } from '../applications/stopped-node.js'
 import { append, ConnectedProgram } from '../programs/connected-program.js'
 import { settingOf } from '../programs/programs.js'
 import { requireBalanced, setBalancing, untilBalanced } from './balance.js'
@@ -109,6 +109,9 @@ test('a joining node gets its share of replicas, the others free their disk spac
   expect([...reports].flatMap((report) => [report, ...report.partitions]).flatMap(({ findings }) => findings)).toEqual(
     [],
   )
+  // A trim skips the folders of the replicas that have moved away.
+  const kept = storedOn(first)
+  expect(trim(first, 'orders').map(({ partition }) => partition)).toEqual(kept)
 })
 
 test('a drained node is emptied evenly, and gets its share back when the drain is undone', async () => {
@@ -412,10 +415,7 @@ test('a former replica keeps its records if the new replica was trimmed by hand,
   await untilBalanced(world)
   const trimmed = world.nodes[(await placements())[0].holder - 1]
   world.kill(trimmed, false)
-  const machine = { fs: trimmed.disk, lock: () => ({ release() {} }) } as unknown as Parameters<
-    typeof trimStoppedNode
-  >[0]
-  trimStoppedNode(machine, { directory: `/data/node-${trimmed.id}`, topic: 'orders', before: 'end' })
+  trim(trimmed, 'orders')
   world.start(trimmed)
   await world.pass(3 * UNUSED_MS)
   expect(await read()).toEqual(values)

@@ -1,6 +1,6 @@
 import { loadState, segmentBases, verifyLog, writeState } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
-import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
+import { trim as trimTopic } from '../applications/stopped-node.js'
 import { append, ConnectedProgram } from '../programs/connected-program.js'
 import { settingOf } from '../programs/programs.js'
 import { Client } from './clients.js'
@@ -18,10 +18,8 @@ const folderOf = ({ id }: WorldNode): string => `/data/node-${id}/orders/0`
 const firstOf = (node: WorldNode): number =>
   Math.max(loadState(node.disk, folderOf(node)).offsetFirst, segmentBases(node.disk.list(folderOf(node)))[0] ?? 0)
 
-function trim({ disk, id }: WorldNode, before: 'end' | number = 'end', partition?: number) {
-  const machine = { fs: disk, lock: () => ({ release() {} }) } as unknown as Parameters<typeof trimStoppedNode>[0]
-  return trimStoppedNode(machine, { directory: `/data/node-${id}`, topic: 'orders', before, partition })
-}
+const trim = (node: WorldNode, before?: 'end' | number, partition?: number) =>
+  trimTopic(node, 'orders', before, partition)
 
 /** The topic `orders` with all `VALUES` on all its replicas. The leader is the first of `replicas`. */
 async function filled(nodes: number, copies: number, ways: object = NO_CHECKS) {
