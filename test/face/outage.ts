@@ -23,8 +23,18 @@ async function followUntil(topic: Topic<number>, count: number): Promise<number[
   return values
 }
 
+/** A stage that notes its values. Its first thread exits at `go`. */
+const EXITING_STAGE = `
+  const mark = new URL('./ended', import.meta.url)
+  setInterval(() => { if (hasGo() && !fs.existsSync(mark)) { fs.writeFileSync(mark, ''); process.exit(1) } }, 5)
+  export default ({ value }) => note(value)`
+
 /** Pauses each kind of tailing reader just before its next cluster call. The returned function resumes them until each has ten values. */
-async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<() => Promise<number[]>[]> {
+async function prepareFollowers(
+  walrus: Walrus,
+  topic: Topic<number>,
+  stage: ReturnType<typeof notingProgram>,
+): Promise<() => Promise<number[]>[]> {
   const [fetching, committing] = ['fetching', 'committing'].map((group) => topic.consumer(group))
   await retry(() => fetching.lag())
   const first = await takeValues(committing, 1)
@@ -42,10 +52,6 @@ async function prepareFollowers(walrus: Walrus, topic: Topic<number>): Promise<(
     }),
   )
   await called
-  const stage = notingProgram(`
-    const mark = new URL('./ended', import.meta.url)
-    setInterval(() => { if (hasGo() && !fs.existsSync(mark)) { fs.writeFileSync(mark, ''); process.exit(1) } }, 5)
-    export default ({ value }) => note(value)`)
   const staged = topic.consumer('staged').each(stage.url, { threads: 1 })
   await until('the stage runs', async () => stage.notes().length > 0)
   return () => {
@@ -98,6 +104,8 @@ function collect(run: (take: (value: number) => void) => Promise<void>): Promise
 
 export function outageTests(host: ClusterHost): void {
   test('while all nodes are down, calls end on abort or timeout, and tailing readers wait', async () => {
+    // Cleanup runs in reverse order, so the clients close before the stage's folder is deleted.
+    const stage = notingProgram(EXITING_STAGE)
     const nodes = await host.nodes()
     const own = await (await host.walrus()).topic<number>('outage', { codec: 'json' })
     await own.producer().appendBatch(numbers(0, 5))
@@ -107,7 +115,7 @@ export function outageTests(host: ClusterHost): void {
     const [patient, closer] = await Promise.all([1, 2].map(() => host.connect({ timeoutMs: LONG_TIMEOUT_MS })))
     const openIn = (walrus: Walrus): Promise<Topic<number>> => retry(() => walrus.topic<number>('outage'))
     const [followed, left, waited, closed] = await Promise.all([hasty, leaving, patient, closer].map(openIn))
-    const resume = await prepareFollowers(hasty, followed)
+    const resume = await prepareFollowers(hasty, followed, stage)
 
     const abort = new AbortController()
     const { signal } = abort

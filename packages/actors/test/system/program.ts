@@ -10,8 +10,7 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 /** Creates a user's project: a directory with the package in `node_modules`, and the given files. */
 export function program(files: Record<string, string>): (name: string) => URL {
   const directory = mkdtempSync(path.join(tmpdir(), 'walrus-actors-'))
-  // A log that was opened earlier closes later, so its threads may still be writing here.
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   mkdirSync(path.join(directory, 'node_modules'))
   symlinkSync(ROOT, path.join(directory, 'node_modules/walrus-log'), 'junction')
   writeFileSync(path.join(directory, 'package.json'), '{ "type": "module" }')
