@@ -70,9 +70,10 @@ async function measure(settings: Settings, engine: ThreadEngineName): Promise<Ti
     const { run } = child
     const first = await run('runJobs', 1, 0)
     await run('runJobs', BUSY_WARM_UP_JOBS, BUSY_STEPS)
+    // Before the empty jobs, because those make V8 compile the loop again, and it can be five times slower meanwhile.
+    const busy = await run('runJobs', 2 * scaled(settings, BUSY_JOBS / 2), BUSY_STEPS)
     await run('runJobs', scaled(settings, WARM_UP_JOBS), 0)
     const empty = await run('runJobs', scaled(settings, EMPTY_JOBS), 0)
-    const busy = await run('runJobs', 2 * scaled(settings, BUSY_JOBS / 2), BUSY_STEPS)
     const blocks: Pick<Times, 'saveMs' | 'appendMs'>[] = []
     if (isWalrus(engine))
       for (let block = 0; block < SAVE_BLOCKS; block++)
