@@ -13,4 +13,11 @@ describe('a state slot with a valid checksum', () => {
     bytes.set(slot, firstAt)
     expect(decodePartitionState(bytes, 'f')).toEqual(placed)
   })
+
+  it('makes the file corrupt if its sequence number is 0, which no update writes', () => {
+    const bytes = encodePartitionState(STATE_NONE)
+    const { slotBefore, firstAt } = updateState({ ...decodePartitionState(bytes, 'f'), sequence: 1 }, STATE_NONE)
+    bytes.set(slotBefore, firstAt)
+    expect(() => decodePartitionState(bytes, 'f')).toThrow(expect.objectContaining({ code: 'SEGMENT_CORRUPT' }))
+  })
 })

@@ -194,13 +194,18 @@ test('a large segment expires even if it is the newest, and the disk had no room
   expect(planAt(START_MS + 1000, MIB).offsetFirst).toBe(0)
 })
 
+function topicOnFullDisk() {
+  const disk = new SimulatedDisk()
+  const store = new TopicStore(disk, '/log')
+  const before = store.open('events', {}, { durability: 'disk' }, 1)
+  disk.bytesFree = 0
+  return { disk, store, before }
+}
+
 test('a retention is set on a full disk, and a power failure leaves the old or the new settings', () => {
   for (let calls = 0, isDone = false; !isDone; calls++) {
-    const disk = new SimulatedDisk()
-    const store = new TopicStore(disk, '/log')
-    const before = store.open('events', {}, { durability: 'disk' }, 1)
+    const { disk, store, before } = topicOnFullDisk()
     const after = { ...before, retention: { ms: 1000 } }
-    disk.bytesFree = 0
     disk.callsLeft = calls
     try {
       store.replace(after)
@@ -208,9 +213,43 @@ test('a retention is set on a full disk, and a power failure leaves the old or t
       if (!disk.isDead) throw error
     }
     isDone = !disk.isDead
-    disk.losePower(randomOf(calls))
-    expect(isDone ? [after] : [before, after]).toContainEqual(store.get('events'))
+    for (let seed = 1; seed <= 30; seed++) {
+      const copy = disk.clone()
+      copy.losePower(randomOf(seed))
+      expect(isDone ? [after] : [before, after]).toContainEqual(new TopicStore(copy, '/log').get('events'))
+    }
   }
+})
+
+test('no other setting is changed on a full disk', () => {
+  const { store, before } = topicOnFullDisk()
+  expect(() => store.replace({ ...before, durability: 'os' })).toThrow('the disk is full')
+  expect(store.get('events')).toEqual(before)
+})
+
+test.each([{ ms: 10 * 365 * 86_400_000 }, { bytes: 2 ** 40 }])(
+  'a first retention of %j fits on a full disk',
+  (retention) => {
+    const { store, before } = topicOnFullDisk()
+    store.replace({ ...before, retention })
+    expect(store.get('events').retention).toEqual(retention)
+  },
+)
+
+test('a retention is refused on a full disk if the file would have to grow', () => {
+  const { store, before } = topicOnFullDisk()
+  expect(() => store.replace({ ...before, retention: { ms: 2 ** 40, bytes: 2 ** 40 } })).toThrow('the disk is full')
+  expect(store.get('events')).toEqual(before)
+})
+
+test('a retention is refused on a full disk if the settings take more than one sector', () => {
+  const { disk, store, before } = topicOnFullDisk()
+  disk.bytesFree = 512
+  const file = disk.open('/log/events/topic.json', 'write')
+  file.write(Buffer.alloc(512, '\n'), 0, 512, file.size())
+  disk.bytesFree = 0
+  expect(() => store.replace({ ...before, retention: { ms: 1000 } })).toThrow('the disk is full')
+  expect(store.get('events')).toEqual(before)
 })
 
 test('a retention is not written in place if its file fails for another reason than a full disk', () => {

@@ -20,12 +20,13 @@ export function settingsVersion({ durability, features }: { durability?: unknown
 }
 
 /** Encodes a topic's settings as human-readable JSON with an embedded checksum. */
-export function encodeSettings(config: object): Uint8Array {
+export function encodeSettings(config: object, indent?: number): Uint8Array {
   const settings = { version: settingsVersion(config), ...config }
-  return layOut({ ...settings, check: checkOf(settings) })
+  return layOut({ ...settings, check: checkOf(settings) }, indent)
 }
 
-const layOut = (content: unknown): Uint8Array => new TextEncoder().encode(`${JSON.stringify(content, null, 2)}\n`)
+const layOut = (content: unknown, indent = 2): Uint8Array =>
+  new TextEncoder().encode(`${JSON.stringify(content, null, indent)}\n`)
 
 const parse = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
 
