@@ -48,12 +48,6 @@ export const REASONS = [
   ],
   ['segment/seal.js', 'without "!fs.exists(name)"', 1, 'opening the file fails with ENOENT, which has the same result'],
   [
-    'log/topics/topic-file.js',
-    'without "parsed === null"',
-    1,
-    'destructuring null throws, and the catch block below returns the same result',
-  ],
-  [
     'backup/backup-log.js',
     'without fs.syncDirectory(folderPath)',
     1,

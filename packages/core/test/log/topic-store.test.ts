@@ -5,7 +5,8 @@ import { checkName } from '#core/log/topics/names.js'
 import { checkSettings, encodeSettings } from '#core/log/topics/topic-file.js'
 import { CONFIG_FILE, type TopicRequest, TopicStore } from '#core/log/topics/topic-store.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
-import { refusal, START_MS } from '../support/partition.js'
+import { appendSynced, openPartition, refusal, START_MS } from '../support/partition.js'
+import { checkPowerFailures } from '../support/power-failures.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { dyingFileSystem, recordingFileSystem } from '../support/traced-file-system.js'
@@ -459,5 +460,47 @@ describe('creating, changing and deleting a topic', () => {
       'syncDirectory default',
       'removeTree .deleted-trips.5',
     ])
+  })
+})
+
+describe('a topic with records', () => {
+  function stored() {
+    const disk = new SimulatedDisk()
+    const store = new TopicStore(disk, '/log')
+    const config = store.open('events', {}, DEFAULTS, START_MS)
+    appendSynced(openPartition('/log/events/0', { fs: disk }), 'value')
+    return { disk, store, config }
+  }
+
+  it('that is moved aside does not return after a power failure', () => {
+    const { disk, store } = stored()
+    checkPowerFailures(
+      disk,
+      () => store.moveAside('events'),
+      (after, isDone) => {
+        if (isDone) expect(new TopicStore(after, '/log').list()).toEqual([])
+      },
+    )
+  })
+
+  it('is damaged without its settings, but a folder without records is no topic', () => {
+    const { disk, store } = stored()
+    disk.remove(`/log/events/${CONFIG_FILE}`)
+    disk.makeDirectory('/log/empty/0')
+    refusal('SEGMENT_CORRUPT', () => store.get('events'))
+    expect(store.survey()).toEqual({ intact: [], damaged: ['events'] })
+  })
+
+  it('is not left out of a survey if the disk fails', () => {
+    const { disk, store } = stored()
+    disk.coming.set('read error', 1)
+    expect(() => store.survey()).toThrow(expect.objectContaining({ code: 'EIO' }))
+  })
+
+  it('reports the full disk if its missing settings cannot be written', () => {
+    const { disk, store, config } = stored()
+    disk.remove(`/log/events/${CONFIG_FILE}`)
+    disk.bytesFree = 0
+    expect(() => store.replace(config)).toThrow('the disk is full')
   })
 })

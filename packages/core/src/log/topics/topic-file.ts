@@ -33,9 +33,7 @@ const parse = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder('utf-8'
 /** Checks the content against its checksum. Ignores white space, which a formatter may have changed. Does not validate the values. */
 export function checkSettings(bytes: Uint8Array): SettingsCheck {
   try {
-    const parsed = parse(bytes)
-    if (typeof parsed !== 'object' || parsed === null) return 'damaged'
-    const { check, ...settings } = parsed as Record<string, unknown>
+    const { check, ...settings } = parse(bytes) as Record<string, unknown>
     return check === checkOf(settings) ? 'sound' : 'damaged'
   } catch {
     return 'damaged'
