@@ -8,7 +8,7 @@ import { dropHalfBegun } from '#core/log/begin-partition.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
 import { removeTrimmedRest } from '#core/log/retention/trimmed-rest.js'
 import { loadParked, STATE_FILE, writeState } from '#core/log/state-file.js'
-import { hiddenTails, segmentBases } from '#core/segment/segment-name.js'
+import { hiddenTails, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { appendSynced, openPartition, START_MS } from '../support/partition.js'
 import { checkPowerFailures } from '../support/power-failures.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
@@ -74,6 +74,24 @@ test.each([
   )
 })
 
+test('a trim of a sealed segment without a successor leaves no index behind', () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  write(log, 3)
+  log.sync()
+  log.roll()
+  log.close()
+  // As if the disk had had room for the index, but not for the next segment.
+  disk.remove(`${DIRECTORY}/${segmentFileName(3)}`)
+  disk.syncDirectory(DIRECTORY)
+  writeState(disk, DIRECTORY, { offsetFirst: 3 })
+  checkPowerFailures(
+    disk,
+    () => removeTrimmedRest(disk, DIRECTORY, { baseOffset: 3, position: 0, offset: 3 }, 0, 0),
+    (after) => expectContinuesAt(after, 3),
+  )
+})
+
 describe("the range of records that Kafka's clients are not shown", () => {
   function check(bytesFree: number, isKept: (after: SimulatedDisk, isDone: boolean) => boolean): void {
     const disk = new SimulatedDisk()
@@ -113,8 +131,10 @@ describe('on a disk that stays full', () => {
     return { disk, log }
   }
 
-  test('the blocks of the two state slots are never unsynced at once, because a disk may tear a whole block', () => {
+  // A disk may tear a whole block. The slots take turns to be written last.
+  test.each([0, 1])('the blocks of the two state slots are never unsynced at once, after %d updates', (updates) => {
     const { disk, log } = filled()
+    if (updates > 0) writeState(disk, DIRECTORY, {})
     const unsynced = new Set<number>()
     let blocksMax = 0
     disk.trace = (line) => {
