@@ -62,10 +62,23 @@ async function restart(whileClosed) {
   topic = await walrus.topic('events')
 }
 
+/** The topic's records, by offset. A retention that is still at work may overtake the read, which then starts again. */
+async function readKept() {
+  for (;;) {
+    const kept = new Map()
+    try {
+      for await (const batch of topic.read())
+        for (const { offset, value } of batch) kept.set(offset, String(value).trim())
+      return kept
+    } catch (error) {
+      if (/** @type {{ code: string }} */ (error).code !== 'OFFSET_OUT_OF_RANGE') throw error
+    }
+  }
+}
+
 /** Checks that the topic has every acknowledged record from its first offset on, and returns their number. */
 async function countKept() {
-  const kept = new Map()
-  for await (const batch of topic.read()) for (const { offset, value } of batch) kept.set(offset, String(value).trim())
+  const kept = await readKept()
   const first = Math.min(...kept.keys())
   for (const [offset, name] of acknowledged) if (offset >= first) assert.equal(kept.get(offset), name)
   assert.equal(new Set(kept.values()).size, kept.size)
