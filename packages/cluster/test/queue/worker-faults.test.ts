@@ -20,8 +20,13 @@ test('several crashing jobs in the only process fail, and no healthy one', () =>
     (seed % 3 === 0 ? onPlainLog : inKit)((stage) => new WorkerStory(stage, random).withBadJobs('crash', 0)),
   ))
 
-test('several crashing jobs among processes fail, and no healthy one', () =>
-  check(4, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('crash', 1 + below(random, 3)))))
+const crashAmongProcesses = (seed: number, random: Random) =>
+  amongProcesses(seed, random, (story) => story.withBadJobs('crash', 1 + below(random, 3)))
+
+test('several crashing jobs among processes fail, and no healthy one', () => check(4, crashAmongProcesses))
+
+test("a worker asks for the next suspect if the last one's turn ends between two takes", () =>
+  crashAmongProcesses(265329029, randomOf(265329029)))
 
 test('jobs that block their threads for good time out, and their neighbours lose no attempt', () =>
   check(3, (seed, random) => amongProcesses(seed, random, (story) => story.withBadJobs('block', 1 + below(random, 2)))))
