@@ -49,6 +49,7 @@ function crashingType(seed = 1, idleMs = 60_000) {
         explode: (afterMs: number) => (afterMs > 0 ? sleep(afterMs).then(crash) : crash()),
         async onRecords([{ value, kind }]: { value: number; kind: string }[]) {
           if (kind === 'bad') throw new Error('bad')
+          if (kind === 'fails late') await sleep(75).then(() => Promise.reject(new Error('late')))
           if (kind === 'explodes') await crash()
           if (kind === 'slow') await sleep(100)
           if (kind !== 'skipped') await persist(value)
@@ -172,6 +173,16 @@ async function runSeriesStory(seed: number): Promise<void> {
 test('the records of a series count once and in order, and only the bad ones are refused', async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runSeriesStory)
   expect(failed).toEqual([])
+})
+
+test('a stored record that is sent again while its series runs does not fail with a later record', async () => {
+  const { send, ask, pass, outcome } = crashingType()
+  const first = [{ value: 0, kind: 'lingers' }]
+  const series = send(['source', 0, 0, 0], 'a', 'onRecords', first, [{ value: 1, kind: 'fails late' }], [[1, 0, 0]])
+  await pass(STEP_MS)
+  const alone = send(['source', 0, 0, 0], 'a', 'onRecords', first)
+  expect(await outcome(Promise.all([series, alone]))).toEqual([{ handled: 1, hasFailed: true }, undefined])
+  expect(await outcome(ask('a', 'all'))).toEqual([0])
 })
 
 test("a subscription's record is refused after it has crashed the process four times, and a later retry is refused after one more crash", async () => {
