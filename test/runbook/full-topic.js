@@ -64,14 +64,14 @@ async function restart(whileClosed) {
 
 /** The topic's records, by offset. A retention that is still at work may overtake the read, which then starts again. */
 async function readKept() {
-  for (;;) {
+  for (let overtaken = 0; ; overtaken++) {
     const kept = new Map()
     try {
       for await (const batch of topic.read())
         for (const { offset, value } of batch) kept.set(offset, String(value).trim())
       return kept
     } catch (error) {
-      if (/** @type {{ code: string }} */ (error).code !== 'OFFSET_OUT_OF_RANGE') throw error
+      if (/** @type {{ code: string }} */ (error).code !== 'OFFSET_OUT_OF_RANGE' || overtaken === 100) throw error
     }
   }
 }

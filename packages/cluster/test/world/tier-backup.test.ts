@@ -2,8 +2,8 @@ import { backupLog, isIncomplete, producerIdOf, TopicStore } from '@walrus-log/c
 import { expect, onTestFailed, test } from 'vitest'
 import { openPartition } from '#cluster/backup/partition-files.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
-import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { trim } from '../applications/stopped-node.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World, type WorldNode } from './world.js'
 import { BACKUP, STORE_URL, WorldStore } from './world-store.js'
@@ -88,8 +88,7 @@ const LOSSES: Record<string, (scene: Scene) => unknown> = {
   'the prefix is empty': ({ store }) => store.bucket.objects.clear(),
   'the store is down': ({ store }) => Object.assign(store.bucket, { outage: 'transient' }),
   'the raft folder is lost': ({ node }) => node.disk.removeTree('/data/node-1/raft'),
-  'a manual trim has left a gap': ({ node }) =>
-    trimStoppedNode(unlocked(node.disk), { directory: '/data/node-1', topic: TOPIC, before: 59 }),
+  'a manual trim has left a gap': ({ node }) => trim(node, TOPIC, 59),
 }
 
 test.each(Object.keys(LOSSES))(

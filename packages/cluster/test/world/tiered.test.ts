@@ -3,8 +3,8 @@ import { expect, onTestFailed, test } from 'vitest'
 import { backupCluster } from '#cluster/backup/cluster-backup.js'
 import { openPartition } from '#cluster/backup/partition-files.js'
 import { adopt } from '#cluster/node/membership/adoption.js'
-import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { trim } from '../applications/stopped-node.js'
 import { Client } from './clients.js'
 import { firstOnDisk, TIERED, TierClient, TOPIC } from './tier-client.js'
 import { World, type WorldNode } from './world.js'
@@ -236,17 +236,17 @@ test("a sweep invalidates a pending upload before it deletes the upload's object
 test('trimming the only replica by hand loses no records that are in the bucket', async () => {
   const { world, client, done, bucket, restart, logged, status } = await tiered(1)
   const [node] = world.nodes
-  const trim = async (before: number): Promise<void> => {
+  const trimByHand = async (before: number): Promise<void> => {
     world.kill(node, false)
-    trimStoppedNode(unlocked(node.disk) as never, { directory: '/data/node-1', topic: TOPIC, before })
+    trim(node, TOPIC, before)
     await restart(node)
     await world.pass(4000)
   }
-  await trim(53)
+  await trimByHand(53)
   expect(await done(client.readAll())).toBe(0)
   bucket.outage = 'transient'
   await done(client.append(12))
-  await trim(81)
+  await trimByHand(81)
   await logged("'walrus trim orders --partition 0 --before 81 --cluster HOST:PORT'")
   expect((await status()).first).toBe(0)
 })

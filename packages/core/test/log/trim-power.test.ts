@@ -2,41 +2,18 @@
 
 import { describe, expect, test } from 'vitest'
 import { encodeBatch } from '#core/format/batch-encoder.js'
-import { NAMED_PRODUCER_ID_MIN } from '#core/format/layout.js'
 import { SLOT_DISTANCE_BYTES } from '#core/format/partition-state.js'
 import { dropHalfBegun } from '#core/log/begin-partition.js'
-import type { PartitionLog } from '#core/log/partition-log.js'
 import { removeTrimmedRest } from '#core/log/retention/trimmed-rest.js'
 import { loadParked, STATE_FILE, writeState } from '#core/log/state-file.js'
 import { hiddenTails, segmentBases, segmentFileName } from '#core/segment/segment-name.js'
 import { appendSynced, openPartition, START_MS } from '../support/partition.js'
 import { checkPowerFailures } from '../support/power-failures.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
+import { DIRECTORY, open, PRODUCER, removeRest, trimAll, write } from '../support/trimmed-partition.js'
 
-const DIRECTORY = '/log/events/0'
-const PRODUCER = NAMED_PRODUCER_ID_MIN + 1
 /** The disk stays full, as if another program took all that is freed. */
 const ALWAYS_FULL = -(2 ** 30)
-
-const open = (disk: SimulatedDisk): PartitionLog =>
-  openPartition(DIRECTORY, { fs: disk, segmentEntries: 4, producersSince: 0 })
-
-function write(log: PartitionLog, count: number): void {
-  for (let left = count; left > 0; left--) {
-    const origin = { producerId: PRODUCER, producerEpoch: 1, sequenceFirst: log.offsetNext, timestampMs: START_MS }
-    log.appendBatch(encodeBatch([{ value: new Uint8Array(2000) }], origin).region, 0)
-  }
-}
-
-function removeRest(log: PartitionLog): void {
-  log.rollIfTrimmed(0)
-  log.removeTrimmedRest(0)
-}
-
-function trimAll(disk: SimulatedDisk, log: PartitionLog): void {
-  writeState(disk, DIRECTORY, { offsetFirst: log.offsetNext })
-  removeRest(log)
-}
 
 function expectContinuesAt(disk: SimulatedDisk, offset: number): void {
   dropHalfBegun(disk, DIRECTORY)

@@ -3,12 +3,11 @@ import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { PinnedPartition } from '#core/backup/pinned-partition.js'
 import { encodeBatch } from '#core/format/batch-encoder.js'
-import { NAMED_PRODUCER_ID_MIN } from '#core/format/layout.js'
 import { Region } from '#core/format/region.js'
 import { dropHalfBegun } from '#core/log/begin-partition.js'
 import type { PartitionLog } from '#core/log/partition-log.js'
 import { decideRetention } from '#core/log/retention/trim.js'
-import { checkState, writeState } from '#core/log/state-file.js'
+import { checkState } from '#core/log/state-file.js'
 import { effectiveSegmentBytes } from '#core/log/topics/segment-size.js'
 import { TopicStore } from '#core/log/topics/topic-store.js'
 import { segmentBases, segmentFileName } from '#core/segment/segment-name.js'
@@ -16,34 +15,24 @@ import { SegmentReader } from '#core/segment/segment-reader.js'
 import type { FileSystem } from '#core/storage/file-system.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { appendSynced, openPartition, readValues, START_MS } from '../support/partition.js'
+import { checkPowerFailures } from '../support/power-failures.js'
 import { randomOf } from '../support/random.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 import { temporaryDirectory } from '../support/temporary.js'
+import { DIRECTORY, open, PRODUCER, trimAll, write } from '../support/trimmed-partition.js'
 
-const DIRECTORY = '/log/events/0'
-const PRODUCER = NAMED_PRODUCER_ID_MIN + 1
 const RECORDS = 6
 const MIB = 2 ** 20
-
-const open = (disk: FileSystem, directory = DIRECTORY, acknowledged = 0): PartitionLog =>
-  openPartition(directory, { fs: disk, segmentEntries: 4, producersSince: 0, acknowledged })
 
 /** Writes a sealed and an open segment. */
 function written(disk: FileSystem, directory = DIRECTORY): PartitionLog {
   const log = open(disk, directory)
-  for (let sequenceFirst = 0; sequenceFirst < RECORDS; sequenceFirst++) {
-    const origin = { producerId: PRODUCER, producerEpoch: 1, sequenceFirst, timestampMs: START_MS }
-    log.appendBatch(encodeBatch([{ value: new Uint8Array(2000) }], origin).region, 0)
+  while (log.offsetNext < RECORDS) {
+    write(log, 1)
     log.sync()
     log.acknowledgedOffset = log.offsetNext
   }
   return log
-}
-
-function trimAll(disk: FileSystem, log: PartitionLog): void {
-  writeState(disk, log.directory, { offsetFirst: log.offsetNext })
-  log.rollIfTrimmed(0)
-  log.removeTrimmedRest(0)
 }
 
 describe.each([
@@ -203,22 +192,14 @@ function topicOnFullDisk() {
 }
 
 test('a retention is set on a full disk, and a power failure leaves the old or the new settings', () => {
-  for (let calls = 0, isDone = false; !isDone; calls++) {
-    const { disk, store, before } = topicOnFullDisk()
-    const after = { ...before, retention: { ms: 1000 } }
-    disk.callsLeft = calls
-    try {
-      store.replace(after)
-    } catch (error) {
-      if (!disk.isDead) throw error
-    }
-    isDone = !disk.isDead
-    for (let seed = 1; seed <= 30; seed++) {
-      const copy = disk.clone()
-      copy.losePower(randomOf(seed))
-      expect(isDone ? [after] : [before, after]).toContainEqual(new TopicStore(copy, '/log').get('events'))
-    }
-  }
+  const { disk, store, before } = topicOnFullDisk()
+  const changed = { ...before, retention: { ms: 1000 } }
+  checkPowerFailures(
+    disk,
+    () => store.replace(changed),
+    (after, isDone) =>
+      expect(isDone ? [changed] : [before, changed]).toContainEqual(new TopicStore(after, '/log').get('events')),
+  )
 })
 
 test('no other setting is changed on a full disk', () => {

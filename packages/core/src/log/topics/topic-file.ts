@@ -28,12 +28,14 @@ export function encodeSettings(config: object, indent?: number): Uint8Array {
 const layOut = (content: unknown, indent = 2): Uint8Array =>
   new TextEncoder().encode(`${JSON.stringify(content, null, indent)}\n`)
 
-const parse = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+/** Throws unless the bytes are JSON in UTF-8. */
+export const parseSettings = (bytes: Uint8Array): unknown =>
+  JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
 
 /** Checks the content against its checksum. Ignores white space, which a formatter may have changed. Does not validate the values. */
 export function checkSettings(bytes: Uint8Array): SettingsCheck {
   try {
-    const { check, ...settings } = parse(bytes) as Record<string, unknown>
+    const { check, ...settings } = parseSettings(bytes) as Record<string, unknown>
     return check === checkOf(settings) ? 'sound' : 'damaged'
   } catch {
     return 'damaged'
@@ -53,7 +55,7 @@ export function repairSettings(bytes: Uint8Array): Uint8Array | undefined {
   for (let at = 0; at < tried.length; at++) {
     for (let change = 1; change < 256; change++) {
       tried[at] = bytes[at] ^ change
-      if (checkSettings(tried) === 'sound') return layOut(parse(tried))
+      if (checkSettings(tried) === 'sound') return layOut(parseSettings(tried))
     }
     tried[at] = bytes[at]
   }
