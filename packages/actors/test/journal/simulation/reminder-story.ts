@@ -448,9 +448,8 @@ export class ReminderStory {
     // Send no messages for longer than the maximum backoff, so that only reminders activate their entities.
     await this.#runFor(Math.max(this.#latestMs - thisClock.dateMs(), 0) + RESUME_MS, 10_000)
     const endMs = thisClock.dateMs()
-    // Each slow occurrence needs a step, and there are at most 16.
-    for (let count = 0; count < 16 && this.#isJobRunning(); count++) await this.#runFor(600, 600)
-    // Use small steps, because with a small `awakeMax` each reminder needs its own step.
+    // There are at most 16 slow occurrences. Use small steps, because with a small `awakeMax` each reminder needs its own step.
+    for (let count = 0; count < 16 && this.#isJobRunning(); count++) await this.#runFor(600, 50)
     await this.#runFor(2_000, 20)
     const counts = new Map<string, unknown>()
     for (const key of this.#keys) this.#checkEvents(key, endMs)

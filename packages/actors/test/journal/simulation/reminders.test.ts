@@ -16,12 +16,13 @@ test.each(['on one host', 'in processes that share a log'])(
   },
 )
 
-test.each([580_239_384, 580_239_548])(
-  'a deleted entity loads if its states are compacted while a shard reads them (seed %i)',
-  async (seed) => {
-    const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warnings.mockRestore())
-    const counts = newCounts()
-    await expect(new ReminderStory(true, randomOf(seed), counts).run()).resolves.toBeUndefined()
-  },
-)
+test.each([
+  ['a deleted entity loads if its states are compacted while a shard reads them', 580_239_384, true],
+  ['a deleted entity loads if its states are compacted while a shard reads them', 580_239_548, true],
+  ['a periodic reminder resumes behind slow occurrences that are overdue', 169_088_718, false],
+])('%s (seed %i)', async (_, seed, spansProcesses) => {
+  const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warnings.mockRestore())
+  const counts = newCounts()
+  await expect(new ReminderStory(spansProcesses, randomOf(seed), counts).run()).resolves.toBeUndefined()
+})
