@@ -59,6 +59,11 @@ export class RelayInbox {
   readonly #senders = new YoungMap<number, number>()
   /** This turn's answers, by session. */
   readonly #outbox = new Map<number, { answers: RelayedAnswers | null; isProven: boolean }>()
+  /**
+   * By key: the answers that are held behind its last one that has no event, and waits for its append. If that append fails, its message runs again,
+   * which must not happen after its sender has heard from later ones.
+   */
+  readonly #held = new Map<KeyEntry, (() => void)[]>()
   #outboxBytes = 0
   #session: RelaySession | undefined
   #failures = 0
@@ -143,16 +148,25 @@ export class RelayInbox {
       return store.appendAnswer(entry, value, headers, done)
     }
     const needsAppend = proof === 'append' || (proof === 'none' && !relay.canCheck)
-    const isAhead = !needsAppend && store.answerBytesInFlight <= AHEAD_BYTES_MAX
-    if (isAhead) this.#send(sender, value, headers, proof === 'events')
-    store.appendAnswer(entry, value, headers, isAhead ? done : this.#sendingFirst(sender, value, headers, done))
+    if (needsAppend || store.answerBytesInFlight > AHEAD_BYTES_MAX)
+      return store.appendAnswer(entry, value, headers, this.#sendingFirst(entry, sender, value, headers, done))
+    const held = proof === 'none' ? this.#held.get(entry) : undefined
+    if (held === undefined) this.#send(sender, value, headers, proof === 'events')
+    else held.push(this.#send.bind(this, sender, value, headers, false))
+    store.appendAnswer(entry, value, headers, done)
   }
 
-  /** Returns a `done` that first relays the answer, if it is durable. */
-  #sendingFirst(sender: number, value: Uint8Array, headers: AnswerHeaders, done: Done): Done {
+  /** Returns a `done` that first relays the answer and those that it has held up, if it is durable. */
+  #sendingFirst(entry: KeyEntry, sender: number, value: Uint8Array, headers: AnswerHeaders, done: Done): Done {
     const session = this.#session
+    const held: (() => void)[] = []
+    if (entry.isEventless(headers.call!)) this.#held.set(entry, held)
     return (error) => {
-      if (error === undefined && this.#session === session) this.#send(sender, value, headers, true)
+      if (this.#held.get(entry) === held) this.#held.delete(entry)
+      if (error === undefined && this.#session === session) {
+        this.#send(sender, value, headers, true)
+        for (const send of held) send()
+      }
       done(error)
     }
   }
@@ -200,6 +214,7 @@ export class RelayInbox {
   #giveUp(): void {
     this.#session = undefined
     this.#senders.clear()
+    this.#held.clear()
     this.#outbox.clear()
     this.#outboxBytes = 0
   }

@@ -46,6 +46,10 @@ export class KeyEntry {
     else this.eventless = eventless === call ? call : new Set([eventless, call])
   }
 
+  isEventless(call: number): boolean {
+    return typeof this.eventless === 'object' ? this.eventless.has(call) : this.eventless === call
+  }
+
   /** Call when a message appends an event, and when its answer is durable. */
   deleteEventless(call: number | undefined): void {
     const { eventless } = this

@@ -27,6 +27,13 @@ test.each(Object.keys(WORLDS))(
   },
 )
 
+test('a read is not answered before an earlier one whose answer has an id, and is then lost to a full disk', async () => {
+  const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warnings.mockRestore())
+  const random = randomOf(169_088_785)
+  await expect(new JournalStory(rollout(random, true), random, newCounts()).run()).resolves.toBeUndefined()
+})
+
 test('a sender whose last replies were trimmed gets them by asking again', async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
