@@ -29,6 +29,8 @@ export interface RunningCall extends RecordPlace {
 export interface Verdict {
   attempt: number
   error: Error
+  /** The record's next attempts must then run alone, or they would show no record. */
+  hasAwaited: boolean
 }
 
 export interface Suspect extends RecordPlace {
@@ -60,13 +62,13 @@ export class StageBlame {
     )
   }
 
-  #strike({ partition, offset, attempt }: RunningCall, strikes: number, error: Error): Suspect {
+  #strike({ partition, offset, attempt, hasAwaited }: RunningCall, strikes: number, error: Error): Suspect {
     const key = `${partition}/${offset}`
     const suspect = this.#suspects.get(key) ?? { partition, offset, strikes: 0, verdict: null }
     suspect.strikes += strikes
     // A thread that had not yet heard of the verdict may have repeated an earlier attempt.
     if (strikes > 0 && suspect.strikes >= STRIKES_MAX)
-      suspect.verdict = { attempt: Math.max(attempt, suspect.verdict?.attempt ?? 0), error }
+      suspect.verdict = { attempt: Math.max(attempt, suspect.verdict?.attempt ?? 0), error, hasAwaited }
     this.#suspects.set(key, suspect)
     if (this.#suspects.size > SUSPECTS_MAX) this.#suspects.delete(this.#suspects.keys().next().value!)
     return suspect

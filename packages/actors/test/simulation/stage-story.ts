@@ -281,6 +281,7 @@ export class StageStory {
       // A verdict also covers the earlier attempts, whose failures may not have been committed.
       const isGuilty = deaths.some((each) => each === attempt || (verdict !== undefined && each > attempt))
       assert(isGuilty, `${judge} blames ${name} for attempt ${attempt}, which has ended no thread`)
+      if (verdict?.hasAwaited) thread.deliveries.blame(delivery)
       this.#settle(thread, delivery, false)
     } else if (isSynchronous) this.#act(thread, delivery)
     else {

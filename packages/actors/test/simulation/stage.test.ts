@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { jobThreadAt } from '#actors/runtime/memory/layout.js'
 import type { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { StageWords } from '#actors/walrus/stage-words.js'
-import { hasEnoughSeeds, runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { hasEnoughSeeds, newCounts, runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { StageStory } from './stage-story.js'
 
 const SEEDS = 60
@@ -23,6 +23,10 @@ test('a record that ends threads gets its attempts within a bound of deaths, and
   const { failed, counts } = await runSeeds(usual, (seed, counts, trace) => new StageStory(seed, counts, trace).run())
   expect(failed).toEqual([])
   if (hasEnoughSeeds(counts, SEEDS)) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(EFFECTS))
+})
+
+test('after a verdict, each further attempt of a record that awaits beside others costs one thread', () => {
+  expect(() => new StageStory(652755593, newCounts()).run()).not.toThrow()
 })
 
 test('a call that awaits is shown only if it is alone, or the others have its record', () => {

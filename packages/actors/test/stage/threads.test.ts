@@ -161,6 +161,26 @@ describe('a record that ends its thread', () => {
     expect(await sortedValuesOf(out)).toEqual(numbers(40).filter((value) => value !== 7))
   })
 
+  test('after an await runs its next attempt alone, so that a crash shows it again', SLOW, async () => {
+    const { topic, url, go, notes } = await open(
+      `
+      export default async (_, { attempt }) => {
+        await null
+        if (attempt === 1) process.exit(1)
+        note('second attempt')
+        while (!hasGo()) await new Promise((resolve) => setTimeout(resolve, 5))
+      }`,
+      1,
+      1,
+    )
+    const running = topic.consumer('g', ONCE).each(url, { deadLetters: 'dead', retryMs: [1], parallel: 8 })
+    await until(() => notes().length > 0)
+    const calls = await topic.inFlight('g')
+    go()
+    await running
+    expect(JSON.stringify(calls)).toContain('"isAlone":true')
+  })
+
   test('after an await is blamed, but not the record that was running when its forgotten promise rejected', async () => {
     const { walrus, topic, out, url } = await open(
       `

@@ -17,7 +17,7 @@ export interface CallWatcher {
     record: RecordPlace | undefined,
     attempt: number,
     isFirst: boolean,
-  ): { attempt: number; error: Error } | undefined
+  ): { attempt: number; error: Error; hasAwaited: boolean } | undefined
   /** The call has returned a promise. */
   awaits(): void
   end(): void
