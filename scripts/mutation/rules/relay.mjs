@@ -20,8 +20,8 @@ export const RELAY_RULES = [
   ]),
   story('appended at once', 'a relayed answer is appended too', [
     'entities/routing/relay-inbox',
-    '«store».appendAnswer(entry, value, headers, isAhead',
-    '(isAhead ? { appendAnswer: () => done(undefined) } : store)',
+    'headers, false));\n        «store».appendAnswer(entry, value, headers, done)',
+    '({ appendAnswer: () => done(undefined) })',
   ]),
   story('is lost, and nothing follows', 'a sender reads the answers from where the relay saw them end', [
     'entities/routing/answer-follower',
